@@ -20,6 +20,7 @@ static const struct amount {
     {"memory_reserved_mib_seconds", "memory_reserved_gib_hours", GIB_HOUR_MIB_S},
     {"memory_used_mib_seconds", "memory_used_gib_hours", GIB_HOUR_MIB_S},
 };
+static const struct amount machine_time = {"machine_ms", "machine_hours", HOUR_MS};
 enum { AMOUNTS = sizeof amounts / sizeof amounts[0] };
 
 static double hours_of(const struct record *r, const struct amount *a)
@@ -49,6 +50,37 @@ static void cells_of_usage(struct records *r, struct arena *a)
         }
         text_set(record_field(row, "deleted"), a, record_is(row, "deleted", "true") ? "yes" : "");
     }
+}
+
+static void cells_of_pools(struct records *r, struct arena *a)
+{
+    for (struct record *row = r->rows; row < r->rows + r->rows_count; row++) {
+        char text[HOURS_BYTES];
+        (void)snprintf(text, sizeof text, "%.3f", hours_of(row, &machine_time));
+        text_set(record_field(row, machine_time.key), a, text);
+        text_set(record_field(row, "deleted"), a, record_is(row, "deleted", "true") ? "yes" : "");
+    }
+}
+
+static const struct cli_listing pool_listing = {
+    .columns = (const char *const[]){"month", "pool", "machine_hours=machine_ms", "?deleted", NULL},
+    .none = "no pool had a machine in that month",
+    .tell = cells_of_pools};
+
+/* Below the table of namespaces. Most users may not see pools, and most clusters have none. */
+static void pools_append(struct cli *cli, struct client *client)
+{
+    struct arena a = {0};
+    struct records pools;
+    struct errmsg ignored = {.text = ""};
+    const struct query q = {
+        .what = cli->request->query, .name = "", .month = cli->options.month, .by = "pool"};
+    if (status_is_ok(cli_records_query(client, q, &a, &pools, &ignored)) && pools.rows_count > 0) {
+        cells_of_pools(&pools, &a);
+        (void)putchar('\n');
+        (void)output_list(false, &pools, pool_listing.columns, pool_listing.none);
+    }
+    arena_close(&a);
 }
 
 /* ---- CSV ---- */
@@ -107,6 +139,17 @@ static void csv_print(const struct records *r, const char *by)
     }
 }
 
+static void csv_print_pools(const struct records *r)
+{
+    (void)printf("month,pool,deleted,%s\n", machine_time.csv_heading);
+    for (const struct record *row = r->rows; row < r->rows + r->rows_count; row++) {
+        csv_text(record_value(row, "month"));
+        csv_text(record_value(row, "pool"));
+        csv_text(record_value(row, "deleted"));
+        (void)printf("%.6f\n", hours_of(row, &machine_time));
+    }
+}
+
 /* ---- The command ---- */
 
 static int usage_print(struct cli *cli, struct cli_answer *answer)
@@ -127,15 +170,27 @@ static int usage_print(struct cli *cli, struct cli_answer *answer)
     records_sort_first(&answer->records);
     struct cli_listing listing = cli->request->listing;
     listing.tell = cells_of_usage;
+    const bool by_pool = o->by != NULL && strcmp(o->by, "pool") == 0;
+    if (by_pool) {
+        listing = pool_listing;
+    }
     if (o->output == NULL || strcmp(o->output, "csv") != 0) {
-        return cli_listing_print(cli, &listing, answer);
+        const int code = cli_listing_print(cli, &listing, answer);
+        if (code == CLI_DONE && !cli->json && o->by == NULL && o->in == NULL) {
+            pools_append(cli, answer->client);
+        }
+        return code;
     }
     s = records_sort(&answer->records, listing.columns, o->sort, &msg);
     if (!status_is_ok(s)) {
         return cli_fail(s, msg.text);
     }
     cli_namespace_warn(cli, answer->client, &answer->records);
-    csv_print(&answer->records, o->by != NULL ? o->by : "");
+    if (by_pool) {
+        csv_print_pools(&answer->records);
+    } else {
+        csv_print(&answer->records, o->by != NULL ? o->by : "");
+    }
     return CLI_DONE;
 }
 

@@ -41,13 +41,14 @@
 {"usage", NULL, "", (LISTS & ~TAKES_OUTPUT) | QUALIFIED | PRINTS_CSV,
  "Show a month's GPU, CPU and memory hours", "--by function -o csv", .run = verb_usage,
  .details = "Shows what instances reserved and what they used, for the current month and the 13 "
-            "months before it. Memory is in GiB hours. Months are in UTC.",
+            "months before it. Memory is in GiB hours. Months are in UTC. Pools have "
+            "machine hours.",
  LIST("usage", "no usage in that month", "month", "?namespace", "?function", "calls",
       "?gpu_hours=gpu_reserved_ms", "?gpu_used=gpu_used_ms", "cpu_hours=cpu_reserved_ms",
       "cpu_used=cpu_used_ms", "gib_hours=memory_reserved_mib_seconds",
       "gib_used=memory_used_mib_seconds", "?deleted"),
  OPTIONS(OPT("month", "YYYY-MM", "This month instead of the current month, or all"),
-         OPT("by", "WHAT", "A row for each namespace (default), function or month"),
+         OPT("by", "WHAT", "A row for each namespace (default), function, month or pool"),
          OPT("output", "FORMAT", "Print a table (default), json or csv"))},
 {"metrics", NULL, "[ID]", TAKES_CONTEXT, "Print a scheduler's or agent's Prometheus metrics", "n1",
  .run = verb_metrics,

@@ -73,6 +73,7 @@ skep_library(scheduler_state
     values/keys.c
     values/lease_term.c
     values/node_selectors.c
+    values/pool_ledger.c
     values/port_table.c
     values/sso_options.c
     values/usage_ledger.c

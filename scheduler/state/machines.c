@@ -6,6 +6,7 @@
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/pool_certificates.h"
 #include "scheduler/state/pool_joins.h"
+#include "scheduler/state/values/usage_ledger.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -62,11 +63,27 @@ uint32_t catalog_node_mode(const struct catalog *c, const char *name)
                                                    : NODE_MODE_NORMAL;
 }
 
+/* ---- Machine hours ---- */
+
+/* The provider may never have started a machine that is removed before it has joined. */
+bool machine_is_running(const struct catalog_machine *m)
+{
+    return m->state != MACHINE_WANTED && (m->state != MACHINE_REMOVING || m->joined_ms != 0);
+}
+
+void machine_hours_add(struct catalog *c, const struct catalog_machine *m)
+{
+    if (machine_is_running(m) && catalog_cluster_version(c) >= POOL_LEDGER_VERSION) {
+        usage_ledger_add_machine(&c->usage, m->pool->name, m->since_ms, c->time_ms);
+    }
+}
+
 /* ---- Records ---- */
 
 static void state_set(struct catalog *c, struct catalog_machine *m, enum machine_state state,
                       const char *why)
 {
+    machine_hours_add(c, m);
     m->state = state;
     m->moves++;
     m->since_ms = c->time_ms;
@@ -155,6 +172,7 @@ void pools_external_join(struct catalog *c, const char *pool, const char *name)
     if (m == NULL) {
         (void)machine_add(c, catalog_pool_find(c, pool), name, MACHINE_BOOTING);
     } else {
+        machine_hours_add(c, m);
         m->moves++; /* A removal that was proposed for the former machine is refused. */
         m->since_ms = c->time_ms;
     }
@@ -195,6 +213,7 @@ void machines_follow_node(struct catalog *c, const char *name)
     }
     const bool foreign = !m->external && !machine_name_is_of(name, m->pool);
     if (n == NULL ? m->external : foreign) {
+        machine_hours_add(c, m);
         machine_free(c, m); /* A provider cannot claim a node by listing its name. */
     } else if (n == NULL) {
         state_set(c, m, MACHINE_REMOVING, "an operator removed its node");
@@ -258,6 +277,7 @@ static struct status machine_move(struct catalog *c, struct catalog_machine *m,
         m->pool->failed_ms = c->time_ms;
     }
     if (move->state == MACHINE_GONE) {
+        machine_hours_add(c, m);
         machine_free(c, m);
         return status_ok();
     }

@@ -315,6 +315,9 @@ struct status pools_apply_change(struct catalog *c, const struct command *cmd, s
         pool_free(c, p);
         return status_ok();
     case POOL_FORGET:
+        for (const struct catalog_machine *m = p->machines; m != NULL; m = m->next) {
+            machine_hours_add(c, m);
+        }
         pool_free(c, p);
         return status_ok();
     default:

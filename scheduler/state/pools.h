@@ -104,6 +104,9 @@ uint64_t pool_boot_max_ms(const struct catalog_pool *p);
 NODISCARD struct status pool_spec_check(const struct pool_spec *spec, struct errmsg *msg);
 
 const char *machine_state_name(enum machine_state state);
+/* Whether the machine's present state counts for its pool's machine hours. The usage ledger gets
+ * that time when the state ends. */
+bool machine_is_running(const struct catalog_machine *m);
 /* Whether the name has the form that the leader gives to the pool's machines. */
 bool machine_name_is_of(const char *name, const struct catalog_pool *p);
 /* The node's mode. A machine's node is cordoned until it is admitted: the machine may be removed

@@ -21,6 +21,8 @@ struct status machines_apply_move(struct catalog *c, const struct command *cmd, 
 /* Adds a record of a new name. The machine is JOINED instead if its node is admitted already. */
 struct catalog_machine *machine_add(struct catalog *c, struct catalog_pool *p, const char *name,
                                     enum machine_state state);
+/* Adds the time of the machine's present state to the usage ledger. */
+void machine_hours_add(struct catalog *c, const struct catalog_machine *m);
 void machine_free(struct catalog *c, struct catalog_machine *m);
 /* Refuses the node of a machine that is being removed. DENIED. */
 NODISCARD struct status machines_admit_check(const struct catalog *c, const char *name,

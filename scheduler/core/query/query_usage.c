@@ -2,6 +2,7 @@
 #include "common/dates.h"
 #include "scheduler/core/access/bound_namespaces.h"
 #include "scheduler/core/query/query_internal.h"
+#include "scheduler/state/pools.h"
 #include "scheduler/state/values/usage_ledger.h"
 
 #include <inttypes.h>
@@ -10,7 +11,7 @@
 
 enum { MONTH_BYTES = 16, KEY_BYTES = MONTH_BYTES + 2 * sizeof(struct name) + 24 };
 
-enum grouping { BY_NAMESPACE, BY_FUNCTION, BY_MONTH, GROUPINGS };
+enum grouping { BY_NAMESPACE, BY_FUNCTION, BY_MONTH, BY_POOL, GROUPINGS };
 
 struct report {
     const struct core *core;
@@ -32,13 +33,14 @@ static void month_format(uint32_t month, char out[MONTH_BYTES])
 
 static struct status grouping_parse(struct report *r, const char *text, struct errmsg *msg)
 {
-    static const char *const names[GROUPINGS] = {"namespace", "function", "month"};
+    static const char *const names[GROUPINGS] = {"namespace", "function", "month", "pool"};
     for (r->by = BY_NAMESPACE; r->by < GROUPINGS; r->by++) {
         if (!query_has(text) || strcmp(text, names[r->by]) == 0) {
             return status_ok();
         }
     }
-    return status_fail(msg, STATUS_INVALID, "by: %.40s is not namespace, function or month", text);
+    return status_fail(msg, STATUS_INVALID, "by: %.40s is not namespace, function, month or pool",
+                       text);
 }
 
 static struct status months_parse(struct report *r, const char *text, struct errmsg *msg)
@@ -174,6 +176,72 @@ static void month_add(struct report *r, uint32_t month)
     }
 }
 
+/* ---- Pools ---- */
+
+static void pool_row_put(const struct report *r, const struct pool_record *record)
+{
+    struct table *t = r->table;
+    char key[KEY_BYTES];
+    const bool named = record->name.text[0] != '\0';
+    const char *pool = named ? record->name.text : USAGE_OTHERS;
+    (void)snprintf(key, sizeof key, "%s,%s", r->month, pool);
+    row_begin(t);
+    put(t, "id", VALUE_TEXT, key);
+    put(t, "month", VALUE_TEXT, r->month);
+    put(t, "pool", VALUE_TEXT, pool);
+    put_bool(t, "deleted", named && catalog_pool_find(&r->core->catalog, pool) == NULL);
+    put_number(t, "machine_ms", record->machine_ms < INT64_MAX ? record->machine_ms : INT64_MAX);
+}
+
+/* The ledger lacks the time of each machine's present state. */
+static void pools_add(struct report *r, uint32_t month)
+{
+    const struct catalog *c = &r->core->catalog;
+    const uint64_t now_ms = core_wall_ms(r->core, r->table->now);
+    struct pool_ledger sums = {.count = 0};
+    for (size_t i = 0; c->usage != NULL && i < c->usage->pools.count; i++) {
+        const struct pool_record *past = &c->usage->pools.records[i];
+        if (past->month == month) {
+            pool_ledger_get(&sums, month, past->name.text)->machine_ms += past->machine_ms;
+        }
+    }
+    for (const struct catalog_pool *p = c->pools; p != NULL; p = p->hh.next) {
+        uint64_t ms = 0;
+        for (const struct catalog_machine *m = p->machines; m != NULL; m = m->next) {
+            ms += machine_is_running(m) ? ledger_month_overlap_ms(month, m->since_ms, now_ms) : 0;
+        }
+        if (ms > 0) {
+            pool_ledger_get(&sums, month, p->name)->machine_ms += ms;
+        }
+    }
+    month_format(month, r->month);
+    for (size_t i = 0; i < sums.count; i++) {
+        pool_row_put(r, &sums.records[i]);
+    }
+    pool_ledger_close(&sums);
+}
+
+static struct status pools_report(struct report *r, struct errmsg *msg)
+{
+    if (!gate_may(r->core, MAY(CLUSTER_READ), &access_cluster)) {
+        return status_fail(msg, STATUS_DENIED, "the machine hours of pools need cluster.read");
+    }
+    if (query_has(r->query->space)) {
+        return status_fail(msg, STATUS_INVALID, "by: pools belong to no namespace");
+    }
+    if (catalog_cluster_version(&r->core->catalog) < POOL_LEDGER_VERSION) {
+        return status_fail(msg, STATUS_UNSUPPORTED,
+                           "machine hours need cluster version %d (skep cluster finalize)",
+                           POOL_LEDGER_VERSION);
+    }
+    for (uint32_t month = r->first; month <= r->last; month++) {
+        pools_add(r, month);
+    }
+    return status_ok();
+}
+
+/* ---- The query ---- */
+
 /* A namespace that does not exist is no error, since it may have been deleted. */
 struct status ask_usage(const struct core *c, const struct query *q, struct table *t,
                         struct errmsg *msg)
@@ -193,6 +261,9 @@ struct status ask_usage(const struct core *c, const struct query *q, struct tabl
     }
     TRY(grouping_parse(&r, q->by, msg));
     TRY(months_parse(&r, q->month, msg));
+    if (r.by == BY_POOL) {
+        return pools_report(&r, msg);
+    }
     r.bound = bound_namespaces_of(c, MAY(FUNCTION_READ) | MAY(CLUSTER_READ));
     for (uint32_t month = r.first; month <= r.last; month++) {
         month_add(&r, month);

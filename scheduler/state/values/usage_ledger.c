@@ -27,6 +27,21 @@ bool ledger_month_is_kept(uint32_t month, uint64_t now_ms)
     return month <= current && current - month < LEDGER_MONTHS;
 }
 
+static uint32_t first_kept_month(uint64_t now_ms)
+{
+    const uint32_t current = ledger_month_of(now_ms);
+    return current < LEDGER_MONTHS ? 0 : current + 1 - LEDGER_MONTHS;
+}
+
+uint64_t ledger_month_overlap_ms(uint32_t month, uint64_t from_ms, uint64_t until_ms)
+{
+    const uint64_t begin_ms = ledger_month_begin_ms(month),
+                   end_ms = ledger_month_begin_ms(month + 1);
+    from_ms = from_ms > begin_ms ? from_ms : begin_ms;
+    until_ms = until_ms < end_ms ? until_ms : end_ms;
+    return until_ms > from_ms ? until_ms - from_ms : 0;
+}
+
 void ledger_amounts_add(struct ledger_amounts *sum, const struct ledger_amounts *more)
 {
     for (unsigned v = 0; v < LEDGER_VALUES; v++) {
@@ -87,6 +102,9 @@ void usage_ledger_free(struct usage_ledger **l)
     for (unsigned k = 0; *l != NULL && k < LEDGER_MONTHS; k++) {
         month_clear(*l, &(*l)->months[k]);
     }
+    if (*l != NULL) {
+        pool_ledger_close(&(*l)->pools);
+    }
     mem_free(*l);
     *l = NULL;
 }
@@ -97,6 +115,7 @@ void usage_ledger_expire(struct usage_ledger *l, uint64_t now_ms)
         return;
     }
     l->expiry_ms = ledger_month_begin_ms(ledger_month_of(now_ms) + 1);
+    pool_ledger_expire(&l->pools, first_kept_month(now_ms));
     for (struct ledger_month *m = l->months; m < l->months + LEDGER_MONTHS; m++) {
         if (!ledger_month_is_kept(m->number, now_ms)) {
             month_clear(l, m);
@@ -208,6 +227,26 @@ void usage_ledger_add(struct usage_ledger **l, uint32_t month, const char *funct
     function_add(&p, key_of(name), amounts);
 }
 
+void usage_ledger_add_machine(struct usage_ledger **l, const char *pool, uint64_t from_ms,
+                              uint64_t now_ms)
+{
+    for (uint32_t month = first_kept_month(now_ms); month <= ledger_month_of(now_ms); month++) {
+        const uint64_t ms = ledger_month_overlap_ms(month, from_ms, now_ms);
+        if (ms > 0) {
+            pool_ledger_get(&ledger_get(l)->pools, month, pool)->machine_ms += ms;
+        }
+    }
+}
+
+/* A record that is there already has counted the same time. */
+static void pool_merge(struct usage_ledger **l, const struct usage_pool *from, uint64_t now_ms)
+{
+    if (ledger_month_is_kept(from->month, now_ms)) {
+        struct pool_record *to = pool_ledger_get(&ledger_get(l)->pools, from->month, from->name);
+        to->machine_ms = from->machine_ms > to->machine_ms ? from->machine_ms : to->machine_ms;
+    }
+}
+
 static void month_add(struct place p, const struct usage_month *month)
 {
     p.month = month_get(p.ledger, month->month);
@@ -313,10 +352,26 @@ void usage_ledger_take(struct usage_ledger *l, size_t functions_max, struct aren
 
 /* ---- Snapshots and backups ---- */
 
+static struct usage_pool pool_export(const struct pool_record *r)
+{
+    return (struct usage_pool){
+        .month = r->month, .name = r->name.text, .machine_ms = r->machine_ms};
+}
+
+static bool pools_export(const struct pool_ledger *l, struct arena *a, struct state *out)
+{
+    out->pool_usage = arena_zalloc(a, l->count + 1, sizeof *out->pool_usage);
+    out->pool_usage_count = out->pool_usage != NULL ? l->count : 0;
+    for (size_t i = 0; i < out->pool_usage_count; i++) {
+        out->pool_usage[i] = pool_export(&l->records[i]);
+    }
+    return out->pool_usage != NULL;
+}
+
 struct status usage_ledger_export(const struct usage_ledger *l, struct arena *a, struct state *out)
 {
     struct command_usage all = {.counted_ms = 0};
-    if (l != NULL && !months_export(l, SIZE_MAX, a, &all)) {
+    if (l != NULL && (!months_export(l, SIZE_MAX, a, &all) || !pools_export(&l->pools, a, out))) {
         return status_of(STATUS_NOMEM);
     }
     out->usage = all.months;
@@ -331,6 +386,9 @@ void usage_ledger_import(struct usage_ledger **l, const struct state *s)
         .counted_ms = s->usage_counted_ms, .months = s->usage, .months_count = s->usage_count};
     if (all.counted_ms != 0 || all.months_count > 0) {
         months_add((struct place){.ledger = ledger_get(l), .admitted = true}, &all, s->time_ms);
+    }
+    for (size_t i = 0; i < s->pool_usage_count; i++) {
+        pool_merge(l, &s->pool_usage[i], s->time_ms);
     }
 }
 
@@ -369,6 +427,10 @@ void usage_ledger_restore(struct usage_ledger **restored, const struct usage_led
     }
     struct place p = {.ledger = ledger_get(restored), .admitted = true};
     counted_raise(p.ledger, own->counted_ms, now_ms);
+    for (size_t i = 0; i < own->pools.count; i++) {
+        const struct usage_pool record = pool_export(&own->pools.records[i]);
+        pool_merge(restored, &record, now_ms);
+    }
     for (const struct ledger_month *m = own->months; m < own->months + LEDGER_MONTHS; m++) {
         if (m->namespaces != NULL && ledger_month_is_kept(m->number, now_ms)) {
             p.month = month_get(p.ledger, m->number);
@@ -381,7 +443,7 @@ void usage_ledger_restore(struct usage_ledger **restored, const struct usage_led
 
 uint64_t usage_ledger_bytes(const struct usage_ledger *l)
 {
-    uint64_t records = l == NULL ? 0 : l->functions;
+    uint64_t records = l == NULL ? 0 : l->functions + l->pools.count;
     for (unsigned k = 0; l != NULL && k < LEDGER_MONTHS; k++) {
         records += HASH_COUNT(l->months[k].namespaces);
     }
@@ -394,6 +456,12 @@ uint64_t usage_ledger_digest(const struct usage_ledger *l, uint64_t h)
         return h;
     }
     h = l->counted_ms == 0 ? h : hash_fnv1a(h, &l->counted_ms, sizeof l->counted_ms);
+    for (size_t i = 0; i < l->pools.count; i++) {
+        const struct pool_record *r = &l->pools.records[i];
+        const uint64_t numbers[] = {r->month, r->machine_ms};
+        h = hash_fnv1a(h, numbers, sizeof numbers);
+        h = hash_fnv1a(h, r->name.text, strlen(r->name.text) + 1);
+    }
     for (const struct ledger_month *m = l->months; m < l->months + LEDGER_MONTHS; m++) {
         for (const struct ledger_namespace *n = m->namespaces; n != NULL; n = n->hh.next) {
             const uint64_t numbers[] = {m->number, n->owner.created_ms, HASH_COUNT(n->functions)};

@@ -12,6 +12,7 @@
 #include "common/hash.h"
 #include "common/ids.h"
 #include "proto/message.h"
+#include "scheduler/state/values/pool_ledger.h"
 
 enum {
     LEDGER_VERSION = 20, /* of the cluster */
@@ -68,12 +69,15 @@ struct usage_ledger {
     uint64_t expiry_ms;                        /* no month expires earlier; not part of the state */
     size_t functions;                          /* the records of all months */
     struct ledger_month months[LEDGER_MONTHS]; /* by number modulo LEDGER_MONTHS */
+    struct pool_ledger pools;
 };
 
 uint32_t ledger_month_of(uint64_t unix_ms);
 uint64_t ledger_month_begin_ms(uint32_t month);
 /* Whether a ledger keeps the month at that time. */
 bool ledger_month_is_kept(uint32_t month, uint64_t now_ms);
+/* How much of the time from from_ms until until_ms lies in the month. */
+uint64_t ledger_month_overlap_ms(uint32_t month, uint64_t from_ms, uint64_t until_ms);
 /* Saturates at UINT64_MAX. */
 void ledger_amounts_add(struct ledger_amounts *sum, const struct ledger_amounts *more);
 
@@ -88,6 +92,9 @@ void usage_ledger_add(struct usage_ledger **l, uint32_t month, const char *funct
                       uint64_t created_ms, const struct ledger_amounts *amounts);
 /* Leaves out the months that are not kept at now_ms. An invalid name counts as unnamed. */
 void usage_ledger_apply(struct usage_ledger **l, const struct command_usage *cmd, uint64_t now_ms);
+/* Adds a machine that has run from that time until now_ms. Creates *l if it is NULL. */
+void usage_ledger_add_machine(struct usage_ledger **l, const char *pool, uint64_t from_ms,
+                              uint64_t now_ms);
 /* Deletes the months that are too old. l may be NULL. */
 void usage_ledger_expire(struct usage_ledger *l, uint64_t now_ms);
 /* Moves up to functions_max records into the command, whose parts are in the arena. */

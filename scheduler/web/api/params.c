@@ -138,7 +138,7 @@ const struct param_row param_rows[PARAMS_COUNT] = {
     [PARAM_MONTH] = {"month", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX,
                      "YYYY-MM in UTC, or all. Default: the current month, or all by month.", NULL},
     [PARAM_BY] = {"by", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX,
-                  "namespace, function or month. Default: namespace.", NULL},
+                  "namespace, function, month or pool. Default: namespace.", NULL},
     [PARAM_TRACEPARENT] = {"traceparent", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX,
                            "W3C trace context for the handler. An invalid value is ignored.",
                            "traceparent"},

@@ -5,6 +5,7 @@ import { h } from "./dom.js";
 import * as format from "./format.js";
 import * as live from "./live.js";
 import * as parts from "./parts.js";
+import { lacks } from "./permissions.js";
 import * as route from "./route.js";
 
 const EVERY_MS = 30000;
@@ -66,6 +67,16 @@ function monthTable(answer, shown, { by, sort }) {
   return parts.listCard("Usage", columns, all.toSorted((a, b) => size(b) - size(a)), (row) => row.id, "Nothing was used in this month.");
 }
 
+// Most clusters have no pool.
+function poolTable(month) {
+  const rows = live.asked(route.api("usage", "", { by: "pool", month }), { everyMs: EVERY_MS }).data?.items ?? [];
+  const columns = [
+    { title: "Pool", cell: (row) => (row.deleted || row.pool === "(others)" ? [row.pool, row.deleted && h("small", " deleted")] : parts.poolLink(row.pool)) },
+    { title: "Machine hours", class: "number", cell: (row) => format.number(row.machine_ms / HOUR_MS) },
+  ];
+  return rows.length > 0 && parts.listCard("Machine hours", columns, rows, (row) => row.id, "");
+}
+
 export function usageList({ filters }) {
   const namespace = route.namespace();
   const history = live.asked(route.api("usage", "", { by: "month", namespace }), { everyMs: EVERY_MS });
@@ -84,5 +95,6 @@ export function usageList({ filters }) {
       parts.chips("by", [["", "Namespaces"], ["function", "Functions"]]),
       parts.field("q", `Find a ${by}`)),
     monthTable(answer, shown, { by, sort: filters.sort }),
+    !namespace && !lacks("cluster.read") && poolTable(chosen.month),
   ];
 }

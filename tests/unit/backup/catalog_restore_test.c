@@ -308,6 +308,8 @@ static void every_kind_of_state_comes_back_or_is_an_exception(void **state)
         .month = ledger_month_of(backup.time_ms), .namespaces = &used, .namespaces_count = 1};
     backup.usage_count = 1;
     backup.usage_counted_ms = 1;
+    backup.pool_usage = &(struct usage_pool){ledger_month_of(backup.time_ms), "spot", 5};
+    backup.pool_usage_count = 1;
     backup.lease_term = 7;
     backup.leases_kept = bytes_of(kept, sizeof kept);
     OK(restore_as(RESTORE_SAME_CA));

@@ -43,7 +43,7 @@ static uint64_t calls_of(const struct usage_ledger *l, uint32_t month, const cha
 static size_t expect_same_after_snapshot(const struct usage_ledger *l, uint64_t now_ms)
 {
     struct arena a = {.bytes_max = SIZE_MAX / 2};
-    struct state state = {.cluster_version = LEDGER_VERSION, .time_ms = now_ms}, back;
+    struct state state = {.cluster_version = POOL_LEDGER_VERSION, .time_ms = now_ms}, back;
     struct buffer encoded = {0};
     struct usage_ledger *copy = NULL;
     assert_int_equal(usage_ledger_export(l, &a, &state).code, STATUS_OK);
@@ -224,6 +224,43 @@ static void all_months_of_many_functions_stay_small(void **state)
     }
 }
 
+static uint64_t machine_ms_of(struct usage_ledger *l, uint32_t month, const char *pool)
+{
+    return pool_ledger_get(&l->pools, month, pool)->machine_ms;
+}
+
+static void machine_time_is_split_by_month_and_counted_once(void **state)
+{
+    (void)state;
+    struct usage_ledger *l = NULL, *restored = NULL;
+    usage_ledger_add_machine(&l, "gpu", JANUARY_2027_MS - 10, JANUARY_2027_MS + 5);
+    usage_ledger_add_machine(&l, "gpu", JANUARY_2027_MS, JANUARY_2027_MS + 2);
+    (void)expect_same_after_snapshot(l, JANUARY_2027_MS + 5);
+    usage_ledger_add_machine(&restored, "gpu", JANUARY_2027_MS, JANUARY_2027_MS + 5);
+    usage_ledger_restore(&restored, l, JANUARY_2027_MS + 5);
+    assert_int_equal(machine_ms_of(restored, JANUARY_2027 - 1, "gpu"), 10);
+    assert_int_equal(machine_ms_of(restored, JANUARY_2027, "gpu"), 7);
+    usage_ledger_expire(l, ledger_month_begin_ms(JANUARY_2027 - 1 + LEDGER_MONTHS));
+    assert_int_equal(l->pools.count, 1);
+    usage_ledger_free(&l);
+    usage_ledger_free(&restored);
+}
+
+static void further_pools_share_a_record(void **state)
+{
+    (void)state;
+    struct usage_ledger *l = NULL;
+    for (unsigned k = 0; k < POOL_LEDGER_NAMED_MAX + 2; k++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "p%u", k);
+        usage_ledger_add_machine(&l, name, JANUARY_2027_MS, JANUARY_2027_MS + 1);
+    }
+    assert_int_equal(l->pools.count, POOL_LEDGER_NAMED_MAX + 1);
+    assert_int_equal(machine_ms_of(l, JANUARY_2027, ""), 2);
+    (void)expect_same_after_snapshot(l, JANUARY_2027_MS + 1);
+    usage_ledger_free(&l);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -235,6 +272,8 @@ int main(void)
         cmocka_unit_test(a_ledger_is_taken_in_parts),
         cmocka_unit_test(a_restore_counts_nothing_twice),
         cmocka_unit_test(all_months_of_many_functions_stay_small),
+        cmocka_unit_test(machine_time_is_split_by_month_and_counted_once),
+        cmocka_unit_test(further_pools_share_a_record),
     };
     return cmocka_run_group_tests_name("usage_ledger", tests, NULL, NULL);
 }
