@@ -8,6 +8,7 @@
 #include "agent/agent_internal.h"
 
 #include "agent/instance/instance_scrapes.h"
+#include "agent/instance/log_handover.h"
 #include "agent/save/saver.h"
 #include "common/cleanup.h"
 #include "common/clock.h"
@@ -546,6 +547,18 @@ static void logs_take(struct agent *a, uint64_t peer, const struct message *m)
     log_server_receive(a->logs, peer, m);
 }
 
+static void stored_logs_get_take(struct agent *a, uint64_t peer, const struct message *m)
+{
+    if (a->instances == NULL || !is_leaders(a, peer, m)) {
+        return;
+    }
+    struct arena arena = {0};
+    struct message answer = {.type = MESSAGE_STORED_LOGS, .request = m->request};
+    log_handover_read(a->instances, m->stored_logs_get.after, &arena, &answer.stored_logs);
+    (void)dispatch_send(a, peer, &answer);
+    arena_close(&arena);
+}
+
 static void isolation_check_take(struct agent *a, uint64_t peer, const struct message *m)
 {
     if (a->isolation != NULL && is_leaders(a, peer, m)) {
@@ -748,6 +761,7 @@ static const struct route {
 } routes[] = {
     {MESSAGE_LOGS, logs_take},
     {MESSAGE_LOGS_DELETE, logs_delete_take},
+    {MESSAGE_STORED_LOGS_GET, stored_logs_get_take},
     {MESSAGE_ISOLATION_CHECK, isolation_check_take},
     {MESSAGE_AGENT_SECRETS, secrets_take},
     {MESSAGE_SECRETS_UPDATE, secrets_update_take},

@@ -4,10 +4,12 @@
 #include "common/clock.h"
 #include "common/config/config.h"
 #include "common/folders.h"
+#include "common/function/package.h"
 #include "common/seal/payload_seal.h"
 #include "scheduler/payloads/payload_store.h"
 #include "scheduler/replica/folder.h"
 #include "scheduler/replica/replica.h"
+#include "scheduler/server/archive/log_files.h"
 #include "scheduler/server/members/origins.h"
 #include "scheduler/server/server.h"
 
@@ -121,6 +123,13 @@ static struct status stats_delete(const char *data, struct errmsg *msg)
     return status_ok();
 }
 
+static struct status stored_logs_delete(const char *data, struct errmsg *msg)
+{
+    char folder[CONFIG_PATH_BYTES_MAX + 16];
+    (void)snprintf(folder, sizeof folder, "%s/" LOG_FILES_FOLDER, data);
+    return package_remove(folder, msg);
+}
+
 /* Nothing else would delete the payloads if the scheduler never came back. The lock of Raft's
  * folder shows that it does not run. */
 static struct status payloads_delete(const char *data, const char *raft, struct errmsg *msg)
@@ -161,6 +170,7 @@ struct status wipe_scheduler(const struct scheduler_config *config, bool yes, bo
     TRY(replica_wipe(folder, msg));
     TRY(keys_put_aside(config->data, msg));
     TRY(stats_delete(config->data, msg));
+    TRY(stored_logs_delete(config->data, msg));
     (void)printf("Wiped. Start it, then: skep cluster add %s --address %s\n", config->id.text,
                  config->advertise);
     /* Audit files are evidence. The survivor of a recovery may lack some payloads. */

@@ -37,6 +37,7 @@ skep_library(agent_instance
     workstation_spec.c
     log_ages.c
     log_class.c
+    log_handover.c
     log_index.c
     log_keys.c
     log_select.c

@@ -128,14 +128,16 @@ static void open_span_judge(struct log_span *span, const struct log_span *later)
     }
 }
 
-size_t log_spans_find(const char *log, struct id128 invocation, struct log_span *out, size_t max)
+/* invocation NULL: all. */
+static size_t spans_select(const char *log, const struct id128 *invocation, struct log_span *out,
+                           size_t max)
 {
     struct log_span some[SPANS_READ];
     struct log_spans_head h;
     size_t found = 0;
     AUTO_CLOSE int fd = file_open(log, O_RDONLY);
     if (fd < 0 || pread(fd, &h, sizeof h, 0) != (ssize_t)sizeof h || h.magic != MAGIC ||
-        invocation.high < h.high_min || invocation.high > h.high_max) {
+        (invocation != NULL && (invocation->high < h.high_min || invocation->high > h.high_max))) {
         return 0;
     }
     for (uint64_t n = first_kept(h.count); n < h.count;) {
@@ -145,7 +147,9 @@ size_t log_spans_find(const char *log, struct id128 invocation, struct log_span 
             if (found > 0 && (out[found - 1].flags & LOG_SPAN_CLOSED) == 0) {
                 open_span_judge(&out[found - 1], &some[i]);
             }
-            if (found < max && id_compare(some[i].invocation, invocation) == 0) {
+            const bool is_wanted =
+                invocation == NULL || id_compare(some[i].invocation, *invocation) == 0;
+            if (found < max && is_wanted) {
                 out[found] = some[i];
                 out[found++].end =
                     (some[i].flags & LOG_SPAN_CLOSED) != 0 ? some[i].end : UINT64_MAX;
@@ -156,4 +160,14 @@ size_t log_spans_find(const char *log, struct id128 invocation, struct log_span 
         }
     }
     return found;
+}
+
+size_t log_spans_find(const char *log, struct id128 invocation, struct log_span *out, size_t max)
+{
+    return spans_select(log, &invocation, out, max);
+}
+
+size_t log_spans_read(const char *log, struct log_span out[LOG_SPANS_MAX])
+{
+    return spans_select(log, NULL, out, LOG_SPANS_MAX);
 }

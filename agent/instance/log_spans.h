@@ -45,5 +45,7 @@ void log_spans_end(struct log_spans *s, struct id128 invocation, uint32_t attemp
 /* Reads the invocation's spans in the log at that path, oldest first; returns how many. The end of
  * a span that is not closed is UINT64_MAX. The file may hold anything. */
 size_t log_spans_find(const char *log, struct id128 invocation, struct log_span *out, size_t max);
+/* The same for all invocations. */
+size_t log_spans_read(const char *log, struct log_span out[LOG_SPANS_MAX]);
 
 #endif

@@ -65,6 +65,9 @@ struct core_env {
     /* Returns the reason why propose answers LIMIT, for people; may return NULL, and may be
      * NULL. */
     const char *(*refusal)(void *data);
+    /* Has the logs of a pool's drained machine stored, once for the drain that began at that time.
+     * Returns whether that is over; the machine stays until then. May be NULL: none are stored. */
+    bool (*logs_store)(void *data, const char *node, uint64_t drain_us);
     /* Takes a message that core_admit has held back, as if that had returned true. This one alone
      * may call back into the core. */
     void (*admitted)(void *data, uint64_t peer, const struct message *m);

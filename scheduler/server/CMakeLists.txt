@@ -5,6 +5,7 @@ skep_library(scheduler_server
     drills.c
     builder_sessions.c
     forwards.c
+    log_handovers.c
     member_changes.c
     member_removals.c
     member_reports.c
@@ -38,6 +39,7 @@ skep_library(scheduler_server
     archive/backup_upkeep.c
     archive/backup_versions.c
     archive/backups.c
+    archive/log_files.c
     archive/stats_file.c
     archive/survey_own.c
     archive/surveys.c

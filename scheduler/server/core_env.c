@@ -13,6 +13,7 @@
 #include "scheduler/server/base/answers.h"
 #include "scheduler/server/base/server_internal.h"
 #include "scheduler/server/deploy/chunk_pull.h"
+#include "scheduler/server/log_handovers.h"
 #include "scheduler/server/members/origins.h"
 #include "scheduler/server/members/seals.h"
 #include "scheduler/server/payload_adapter.h"
@@ -103,6 +104,7 @@ const struct core_env *core_env_table(void)
                                         .alert_changed = alert_log,
                                         .start_took = server_metrics_start_took,
                                         .refusal = core_refusal,
+                                        .logs_store = log_handovers_ask,
                                         .admitted = requests_admitted,
                                         .address = core_address};
     return &env;

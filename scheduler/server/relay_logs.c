@@ -1,5 +1,5 @@
 /* Requests for logs. Each is one relay, whose stream (scheduler/core/cluster/log_stream.h) reads
- * from the agents.
+ * from the agents, and from the stored logs of pools' machines as from one more agent.
  *
  * A leader does not know the function of an instance that ended before its time, or of a call. It
  * then first asks all agents, and passes on nothing of their answers:
@@ -10,8 +10,10 @@
 #include "scheduler/core/cluster/log_stream.h"
 #include "scheduler/core/model/applications.h"
 #include "scheduler/core/model/log_owners.h"
+#include "scheduler/core/stats/log_store_reads.h"
 #include "scheduler/server/base/answers.h"
 #include "scheduler/server/base/server_internal.h"
+#include "scheduler/state/pools.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -26,6 +28,8 @@ enum {
     POSITIONS_MAX = 8, /* of a lookup: an instance or a call has few logs */
 };
 
+static const struct log_node store_node = {.peer = UINT64_MAX, .name = ""};
+
 struct log_relay {
     struct server *server;
     struct relay *relay;
@@ -35,8 +39,9 @@ struct log_relay {
     struct arena arena; /* of request.functions */
     bool lookup, old_agents, told_partial;
     char grep[LOG_SEARCH_BYTES_MAX + 1];
-    bool over;        /* no new log is expected */
-    uint32_t attempt; /* the last of which a node has sent something */
+    bool over;                    /* no new log is expected */
+    uint32_t attempt;             /* the last of which a node has sent something */
+    struct buffer store_requests; /* struct logs; the stream must not be answered while it asks */
 };
 
 static uint64_t now_ms(const struct server *s)
@@ -68,7 +73,11 @@ static void log_end(struct server *s, struct session *to, uint64_t request, enum
 
 static void on_ask(void *data, uint64_t peer, const struct logs *request)
 {
-    const struct log_relay *l = data;
+    struct log_relay *l = data;
+    if (peer == store_node.peer) {
+        CHECK(status_is_ok(buffer_append(&l->store_requests, request, sizeof *request)));
+        return;
+    }
     struct session *agent = session_find(l->server, peer);
     if (agent != NULL) {
         const struct message m = {.type = MESSAGE_LOGS, .request = l->relay->id, .logs = *request};
@@ -82,8 +91,9 @@ static void on_tell(void *data, const struct log_data *d)
     struct session *client = session_find(l->server, l->relay->client);
     l->attempt = d->attempt > l->attempt ? d->attempt : l->attempt;
     if (client != NULL) {
-        const struct message m = {
-            .type = MESSAGE_LOG_DATA, .request = l->relay->request, .log_data = *d};
+        struct message m = {.type = MESSAGE_LOG_DATA, .request = l->relay->request, .log_data = *d};
+        const struct log_entry *stored = log_store_find(l->server->log_store, d->instance);
+        m.log_data.node = stored != NULL ? stored->log.node : d->node;
         session_send(l->server, client, &m);
     }
 }
@@ -95,6 +105,37 @@ static bool on_congested(void *data)
     uint64_t max = l->server->config->send_queue_bytes / 4;
     return client == NULL ||
            answers_stream_bytes(client) > (max < QUEUE_BYTES_MAX ? max : QUEUE_BYTES_MAX);
+}
+
+/* ---- The stored logs ---- */
+
+/* A machine that has stayed has the whole log. A later machine may have the same name. */
+static bool is_on_its_node(const void *server, const struct log_entry *e)
+{
+    const struct server *s = server;
+    const struct catalog_machine *m = catalog_machine_find(core_catalog(s->core), e->log.node);
+    return m != NULL && m->created_ms <= e->log.instance.high >> 16 &&
+           core_node_peer(s->core, e->log.node) != 0;
+}
+
+/* Each answer may have the stream ask for more, until its reader is behind. */
+static void store_answer(struct server *s, struct log_relay *l)
+{
+    const struct log_filter filter = {s, is_on_its_node};
+    while (l->store_requests.size > 0) {
+        struct logs request;
+        struct log_data answer;
+        struct buffer extents = {0};
+        l->store_requests.size -= sizeof request;
+        memcpy(&request, l->store_requests.data + l->store_requests.size, sizeof request);
+        if (request.list) {
+            log_store_list(s->log_store, &request, &filter, &extents, &answer);
+        } else {
+            log_store_read(s->log_store, &request, &answer);
+        }
+        log_stream_answer(l->stream, &store_node, &answer, now_ms(s));
+        buffer_close(&extents);
+    }
 }
 
 /* ---- Agents ---- */
@@ -225,6 +266,7 @@ void relay_logs_stop(struct server *s, struct relay *r)
     }
     log_stream_free(l->stream);
     arena_close(&l->arena);
+    buffer_close(&l->store_requests);
     mem_free(l);
     r->logs = NULL;
 }
@@ -259,8 +301,10 @@ static bool removal_text(const struct server *s, struct id128 invocation, struct
                            ? job.records[job.records_count - 1].node
                            : job.node;
     const bool removed = node[0] != '\0' && catalog_node_find(c, node) == NULL;
-    (void)snprintf(out->text, sizeof out->text,
-                   "that invocation ran on node %.63s, which was removed with its logs", node);
+    (void)snprintf(
+        out->text, sizeof out->text,
+        "that invocation ran on node %.63s, which was removed, and none of its lines is stored",
+        node);
     arena_close(&a);
     return removed;
 }
@@ -343,6 +387,7 @@ static void relay_settle(struct server *s, struct relay *r)
     const struct logs *request = &r->logs->request;
     struct log_outcome o;
     struct id128 any;
+    store_answer(s, r->logs);
     if (!log_stream_is_done(r->logs->stream, &o)) {
         return;
     }
@@ -499,6 +544,7 @@ void logs_receive(struct server *s, struct session *from, const struct message *
         log_stream_finish(r->logs->stream);
     }
     agents_add(s, r->logs);
+    log_stream_node_add(r->logs->stream, &store_node, now_ms(s));
     log_stream_start(r->logs->stream, now_ms(s));
     relay_settle(s, r);
 }

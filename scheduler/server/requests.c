@@ -12,6 +12,7 @@
 #include "scheduler/server/base/server_internal.h"
 #include "scheduler/server/deploy/save_jobs.h"
 #include "scheduler/server/drills.h"
+#include "scheduler/server/log_handovers.h"
 #include "scheduler/server/member_reports.h"
 #include "scheduler/server/members/seals.h"
 #include "scheduler/server/payload_adapter.h"
@@ -218,6 +219,7 @@ static void route(struct server *s, struct session *from, const struct message *
         [MESSAGE_ADMIN] = on_request,
         [MESSAGE_LOGS] = logs_receive,
         [MESSAGE_LOG_DATA] = on_answer,
+        [MESSAGE_STORED_LOGS] = log_handovers_receive,
         [MESSAGE_METRICS_QUERY] = metrics_receive,
         [MESSAGE_METRICS_TEXT] = on_answer,
         [MESSAGE_JOIN] = joins_receive,

@@ -10,6 +10,7 @@
 #include "scheduler/replica/folder.h"
 #include "scheduler/server/archive/audit_files.h"
 #include "scheduler/server/archive/backups.h"
+#include "scheduler/server/archive/log_files.h"
 #include "scheduler/server/archive/stats_file.h"
 #include "scheduler/server/archive/surveys.h"
 #include "scheduler/server/base/answers.h"
@@ -26,6 +27,7 @@
 #include "scheduler/server/deploy/save_jobs.h"
 #include "scheduler/server/deploy/upload_tickets.h"
 #include "scheduler/server/drills.h"
+#include "scheduler/server/log_handovers.h"
 #include "scheduler/server/member_removals.h"
 #include "scheduler/server/member_reports.h"
 #include "scheduler/server/members/logins.h"
@@ -85,6 +87,8 @@ static void on_maintenance(uv_timer_t *timer)
     surveys_tick(s);
     metrics_gather_tick(s, now.mono_us);
     relays_tick(s);
+    log_handovers_tick(s);
+    log_files_tick(s);
     drills_tick(s, now);
     forwards_prune(s);
     chunk_counter_tick(s);
@@ -154,6 +158,8 @@ static struct status open_parts(struct server *s, struct errmsg *msg)
     TRY(audit_files_open(s, msg));
     TRY(surveys_open(s, msg));
     TRY(stats_file_open(s, msg));
+    TRY(log_files_open(s, msg));
+    TRY(log_handovers_open(s, msg));
     TRY(server_metrics_open(s, msg));
     const struct tls_identity own = {
         .ca_pem = s->ca_pem, .cert_pem = s->cert_pem, .key_pem = s->key_pem};
@@ -214,6 +220,8 @@ static void server_free(struct server *s)
     audit_files_close(s);
     surveys_close(s);
     stats_file_close(s);
+    log_handovers_close(s);
+    log_files_close(s);
     seals_close(s);
     log_reserve_close(&s->log_reserve);
     chunk_pull_close(s);
@@ -368,9 +376,14 @@ static void stop_counter(struct server *s)
     chunk_counter_stop(s, stop_copier);
 }
 
+static void stop_log_files(struct server *s)
+{
+    log_files_stop(s, stop_counter);
+}
+
 static void stop_stats(struct server *s)
 {
-    stats_file_stop(s, stop_counter);
+    stats_file_stop(s, stop_log_files);
 }
 
 static void stop_surveys(struct server *s)

@@ -108,10 +108,13 @@ static void step_joined(struct pool_look *k, const struct catalog_machine *m,
     }
 }
 
-static bool is_drained(const struct pool_look *k, const struct catalog_machine *m)
+/* Whether the machine is drained, and its logs are stored. The first call has them fetched. */
+static bool is_emptied(const struct pool_look *k, const struct catalog_machine *m)
 {
+    const struct core_env *env = &k->core->env;
     const struct node *n = node_find(k->core, m->name);
-    return n != NULL && drain_is_over(n);
+    return n != NULL && drain_is_over(n) &&
+           (env->logs_store == NULL || env->logs_store(env->data, m->name, n->drain.since_us));
 }
 
 static void step_leaving(struct pool_look *k, const struct catalog_machine *m,
@@ -123,7 +126,7 @@ static void step_leaving(struct pool_look *k, const struct catalog_machine *m,
     }
     const bool lacks =
         k->counts.serving + k->counts.booting + k->counts.lost < k->watch->want.machines;
-    if (is_drained(k, m) && !(lacks && machine_may_return(k, m))) {
+    if (is_emptied(k, m) && !(lacks && machine_may_return(k, m))) {
         machine_send(k, m, MACHINE_REMOVING, "it is drained");
     } else if (machine_lost_us(k->core, m) >= SECONDS_US(LOST_REPLACE_S) &&
                (k->pool->deleting || (state_age_ms(k, m) >= LOST_REMOVE_MS && !brake_holds(k)))) {
@@ -160,7 +163,7 @@ static void step_external(struct pool_look *k, const struct catalog_machine *m)
         machine_send(k, m, MACHINE_GONE, "its node was lost for an hour");
     } else if (k->pool->deleting && m->state == MACHINE_JOINED) {
         machine_send(k, m, MACHINE_LEAVING, deleted);
-    } else if (k->pool->deleting && (m->state == MACHINE_BOOTING || is_drained(k, m) ||
+    } else if (k->pool->deleting && (m->state == MACHINE_BOOTING || is_emptied(k, m) ||
                                      lost_us >= SECONDS_US(LOST_REPLACE_S))) {
         machine_send(k, m, MACHINE_GONE, deleted);
     }
@@ -208,6 +211,9 @@ void machine_life_look(struct pool_look *k)
         [MACHINE_REMOVING] = step_removing, [MACHINE_STRAY] = step_stray};
     strays_record(k);
     for (const struct catalog_machine *m = k->pool->machines; m != NULL; m = m->next) {
+        if (m->state == MACHINE_JOINED) {
+            (void)is_emptied(k, m); /* Whoever has drained it may remove it at any time. */
+        }
         if (m->external) {
             step_external(k, m);
         } else {

@@ -9,6 +9,7 @@
 #include "scheduler/server/archive/backup_settings.h"
 #include "scheduler/server/archive/backup_versions.h"
 #include "scheduler/server/archive/backups.h"
+#include "scheduler/server/archive/log_files.h"
 #include "scheduler/server/members/seals.h"
 
 #include <errno.h>
@@ -51,8 +52,8 @@ static void quote_count(void *data, const char *function, uint64_t quoted_ms)
 
 void survey_own_begin(struct survey_own *o, struct server *s, const struct retention_check *check)
 {
-    static const char *const kinds[SURVEY_KINDS] = {
-        "invocations", "messages", "log", "snapshots", "payloads", "files", "backups"};
+    static const char *const kinds[SURVEY_KINDS] = {"invocations", "messages", "log",  "snapshots",
+                                                    "payloads",    "files",    "logs", "backups"};
     struct config_backup backup;
     backup_settings_copy(s, &backup);
     backup_versions_recheck(s); /* The alert should agree with this scan. */
@@ -74,6 +75,7 @@ void survey_own_begin(struct survey_own *o, struct server *s, const struct reten
     finding_error(&o->findings[SURVEY_FILES], s->config->data, "cannot start a thread");
     state_look(o, &core_catalog(s->core)->jobs);
     core_quotes(s->core, quote_count, o);
+    log_files_survey(s, o->cluster_ms, &o->findings[SURVEY_STORED_LOGS]);
 }
 
 /* ---- Files, and what is sealed in them ---- */

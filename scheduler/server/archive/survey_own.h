@@ -14,6 +14,7 @@ enum survey_kind {
     SURVEY_SNAPSHOTS,
     SURVEY_PAYLOADS,
     SURVEY_FILES,
+    SURVEY_STORED_LOGS,
     SURVEY_BACKUPS, /* the last: not every scheduler has some */
     SURVEY_KINDS
 };

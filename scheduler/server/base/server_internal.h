@@ -276,6 +276,9 @@ struct server {
     struct audit_files *audit;
     struct surveys *surveys;
     struct stats_file *stats_file;
+    struct log_store *log_store;
+    struct log_files *log_files;
+    struct log_handovers *log_handovers;
     struct {
         struct login_job *jobs;
         uint64_t sweep_us;

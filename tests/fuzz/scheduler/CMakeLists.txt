@@ -32,4 +32,9 @@ endif()
 skep_fuzz(tenant_metrics_fuzz SOURCES tenant_metrics_fuzz.c LINK skep_common CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/tenant_metrics_fuzz)
 skep_fuzz(metrics_merge_fuzz SOURCES metrics_merge_fuzz.c LINK skep_common CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/metrics_merge_fuzz)
 skep_fuzz(series_fuzz SOURCES series_fuzz.c LINK scheduler_core CORPUS ${corpus}/series_fuzz)
+skep_fuzz(log_store_fuzz
+  SOURCES log_store_fuzz.c
+  SEEDS log_store_fuzz.c
+  LINK scheduler_core skep_proto
+  CORPUS ${corpus}/log_store_fuzz)
 skep_fuzz(id_token_fuzz SOURCES id_token_fuzz.c LINK scheduler_sso CORPUS ${corpus}/id_token_fuzz)

@@ -3,6 +3,7 @@
 import glob
 import json
 import os
+import re
 import tempfile
 import unittest
 from pathlib import Path
@@ -52,6 +53,67 @@ class DevPool(ClusterCase):
         missing = self.cluster.skep("pool", "run", "other", "--", "true", check=False)
         self.assertNotEqual(missing.returncode, 0)
         self.assertIn(b"other", missing.stderr)
+
+
+class StoredLogs(ClusterCase):
+    SCHEDULERS, AGENTS, POOL = 3, 0, "cpu"
+    CODE = "def handle(name):\n    for n in range(3):\n        print(f'line {n} of {name}')\n"
+
+    def files(self, scheduler: str) -> list[Path]:
+        return list(Path(self.cluster.data, scheduler, "data/logs").glob("i-*"))
+
+    def lines(self, *args: str) -> list[str]:
+        return re.findall(r"line \d of \w+", self.cluster.skep("logs", *args).stdout.decode())
+
+    def test_logs_and_hours_outlive_the_machines_and_the_leader(self) -> None:
+        cluster = self.cluster
+        cluster.skep("pool", "set", "cpu", "--idle", "1s", "--max", "1")
+        cluster.skep("namespace", "create", "shop")
+        small = {"resources": "{cpu: 100m}", "scaling": "{idle: 1s, max: 1}"}
+        cluster.deploy_python("job", self.CODE, **small)
+        cluster.deploy_python("shop/job", self.CODE, **small)
+        cluster.deploy_python("patients", self.CODE, data_class="phi", **small)
+        absent = cluster.followers()[0]
+        cluster.kill(absent)
+        work = ("job", "first"), ("job", "second"), ("shop/job", "shop"), ("patients", "phi")
+        ids = [cluster.skep("spawn", name, "--data", f'"{text}"').stdout.decode().strip() for name, text in work]
+        for invocation in ids:
+            cluster.skep("result", invocation, "--wait", timeout=MACHINE_SECONDS)
+        wait_for(lambda: not cluster.rows("pool", "show", "cpu")[0]["machine_list"], "the machines go", MACHINE_SECONDS)
+
+        # The next leader was down at the handover, and the others read their files again.
+        cluster.restart(absent)
+        others = [name for name in ("s1", "s2", "s3") if name != absent]
+        for name in others:
+            wait_for(lambda: len(self.files(name)) >= 2, f"{name} has the files")
+            self.assertFalse(any(b"line 0" in path.read_bytes() for path in self.files(name)), "they are encrypted")
+        for name in others:
+            cluster.kill(name)
+        for name in others:
+            cluster.restart(name)
+        cluster.transfer(absent)
+        second = [f"line {n} of second" for n in range(3)]
+        wait_for(lambda: len(self.lines("job")) == 6 and self.lines("shop/job"), "the new leader has the logs")
+        self.assertEqual(self.lines(ids[1]), second)
+        self.assertEqual(self.lines(ids[1], "--lines", "1"), second[2:])
+        self.assertEqual(self.lines("job", "--grep", "1 of sec"), second[1:2])
+        self.assertEqual(self.lines("patients"), [])
+        row = json.loads(cluster.skep("logs", "shop/job", "-o", "json").stdout.splitlines()[0])
+        self.assertRegex(row["node"], "^cpu-")
+        self.assertEqual(self.lines(row["instance"]), [f"line {n} of shop" for n in range(3)])
+
+        hours = cluster.rows("usage", "--by", "pool", "--month", "all")
+        self.assertEqual({row["pool"] for row in hours}, {"cpu"})
+        self.assertGreater(sum(row["machine_ms"] for row in hours), 1000)
+        self.assertRegex(cluster.skep("usage", "--month", "all").stdout.decode(), r"machine_hours\n\S+ +cpu +0\.\d+\n")
+
+        cluster.skep("function", "delete", "shop/job", "--yes")
+        cluster.skep("namespace", "delete", "shop", "--yes")
+        wait_for(lambda: all(path.name != row["instance"] for name in others for path in self.files(name)), "a deleted namespace's logs go")
+        self.assertEqual(self.lines(ids[1]), second)
+        cluster.skep("setting", "set", "retention.payloads", "10s")
+        wait_for(lambda: not any(self.files(name) for name in (absent, *others)), "old lines go")
+        self.assertEqual(self.lines("job"), [])
 
 
 class LocalProvider(ProviderContract, unittest.TestCase):

@@ -7,6 +7,7 @@ skep_test(scheduler_access_owners_test SOURCES access_owners_test.c LINK schedul
 skep_test(scheduler_sso_test SOURCES sso_test.c LINK scheduler_core)
 skep_test(scheduler_id_token_test SOURCES id_token_test.c LINK scheduler_sso)
 skep_test(scheduler_log_stream_test SOURCES log_stream_test.c LINK scheduler_core)
+skep_test(scheduler_log_store_test SOURCES log_store_test.c LINK scheduler_core)
 skep_test(scheduler_answer_table_test SOURCES answer_table_test.c LINK scheduler_core)
 
 skep_library(scheduler_world
