@@ -190,6 +190,7 @@ static void pool_row_put(const struct report *r, const struct pool_record *recor
     put(t, "month", VALUE_TEXT, r->month);
     put(t, "pool", VALUE_TEXT, pool);
     put_bool(t, "deleted", named && catalog_pool_find(&r->core->catalog, pool) == NULL);
+    amounts_put(t, &(struct ledger_amounts){0}); /* The API promises these fields in every row. */
     put_number(t, "machine_ms", record->machine_ms < INT64_MAX ? record->machine_ms : INT64_MAX);
 }
 

@@ -248,8 +248,8 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
     [SHAPE_USAGE] = {.name = "Usage", TEXTS = "resource", NUMBERS = "used limit"},
     [SHAPE_MONTHLY_USAGE] = {.name = "MonthlyUsage",
         TEXTS = "id month namespace? function? pool?", BOOLS = "deleted?",
-        NUMBERS = "namespace_created_ms? calls? cpu_reserved_ms? cpu_used_ms? gpu_reserved_ms? "
-                  "gpu_used_ms? memory_reserved_mib_seconds? memory_used_mib_seconds? machine_ms?"},
+        NUMBERS = "namespace_created_ms? calls cpu_reserved_ms cpu_used_ms gpu_reserved_ms "
+                  "gpu_used_ms memory_reserved_mib_seconds memory_used_mib_seconds machine_ms?"},
     [SHAPE_WHOAMI] = {.name = "Whoami", .states = "active suspended revoked",
         TEXTS = "user kind state roles mode login_strength?", NUMBERS = "seen_ms login_until_ms?",
         BOOLS = "audit_by_namespace? personal_token?"},

@@ -104,6 +104,7 @@ class StoredLogs(ClusterCase):
 
         hours = cluster.rows("usage", "--by", "pool", "--month", "all")
         self.assertEqual({row["pool"] for row in hours}, {"cpu"})
+        self.assertEqual({(row["calls"], row["cpu_used_ms"]) for row in hours}, {(0, 0)}, "clients require these fields")
         self.assertGreater(sum(row["machine_ms"] for row in hours), 1000)
         self.assertRegex(cluster.skep("usage", "--month", "all").stdout.decode(), r"machine_hours\n\S+ +cpu +0\.\d+\n")
 
