@@ -137,6 +137,8 @@ static struct status output_take(struct step_sandbox *b, struct sandbox_exchange
     }
     if (r->data.size > kept) {
         output_read(b, r->data.data + kept, r->data.size - kept);
+    } else {
+        tool_output_write(&b->output, bytes_of("", 0));
     }
     x->request.out = r->out + r->out_size;
     x->request.err = r->err + r->data.size - r->out_size;

@@ -129,11 +129,12 @@ void meter_detail(const char *line)
     (void)pthread_mutex_unlock(&phase.lock);
 }
 
-void meter_interject(const char *line)
+void meter_interject(const void *text, size_t size)
 {
     (void)pthread_mutex_lock(&phase.lock);
     line_erase();
-    (void)fprintf(stderr, "%s\n", line);
+    (void)fwrite(text, 1, size, stderr);
+    (void)fputc('\n', stderr);
     (void)pthread_mutex_unlock(&phase.lock);
 }
 

@@ -6,6 +6,7 @@
 #ifndef CLI_IMAGE_METER_H
 #define CLI_IMAGE_METER_H
 
+#include <stddef.h>
 #include <stdint.h>
 
 /* A program that passes our standard error on to a terminal sets this to the terminal's width. */
@@ -18,8 +19,8 @@ void meter_add(uint64_t bytes);
 void meter_activity(const char *activity);
 /* Copies a line of printable ASCII, which then follows the figures. */
 void meter_detail(const char *line);
-/* Prints a line of its own, without the rest of a terminal's progress line behind it. */
-void meter_interject(const char *line);
+/* Prints the text and a newline, without the rest of a terminal's progress line behind it. */
+void meter_interject(const void *text, size_t size);
 void meter_end(void);
 
 #endif

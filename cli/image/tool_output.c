@@ -1,10 +1,13 @@
 #include "cli/image/tool_output.h"
 
 #include "cli/image/meter.h"
+#include "common/clock.h"
 
 #include <ctype.h>
 #include <stdio.h>
 #include <string.h>
+
+static const char cut_note[] = "skep: the start of this output is left out; --verbose shows it";
 
 static bool shows_all;
 
@@ -70,7 +73,7 @@ static void line_finish(struct tool_output *o, struct bytes end)
 {
     o->line[o->line_size] = '\0';
     if (o->kind == TOOL_OF_SKEP && end.size > 0 && is_for_the_user(o->line)) {
-        meter_interject(o->line);
+        meter_interject(o->line, o->line_size);
     } else {
         detail_set(o->line);
         held_append(o, bytes_of(o->line, o->line_size));
@@ -87,12 +90,35 @@ static void text_show(struct tool_output *o, struct bytes text)
     }
 }
 
+/* A progress bar, which has only carriage returns, stays held until its line ends. */
+static void slow_lines_show(struct tool_output *o)
+{
+    static const char slow_note[] = "skep: this step is slow, so its output follows";
+    const uint8_t *last = o->held.size > 0 ? memrchr(o->held.data, '\n', o->held.size) : NULL;
+    if (last == NULL) {
+        return;
+    }
+    if (!o->is_slow) {
+        meter_interject(slow_note, strlen(slow_note));
+    }
+    if (o->is_cut) {
+        meter_interject(cut_note, strlen(cut_note));
+    }
+    o->is_slow = true;
+    o->is_cut = false;
+    const size_t size = (size_t)(last - o->held.data);
+    meter_interject(o->held.data, size);
+    buffer_consume(&o->held, size + 1);
+}
+
 /* ---- A tool ---- */
 
 void tool_output_begin(struct tool_output *o, enum tool_kind kind, const char *subject,
                        const char *activity)
 {
-    *o = (struct tool_output){.kind = kind};
+    const uint64_t slow_s = kind == TOOL_OF_USER ? TOOL_OF_USER_SLOW_S : TOOL_OF_SKEP_SLOW_S;
+    *o = (struct tool_output){.kind = kind,
+                              .slow_at_us = clock_now_us(clock_real()) + slow_s * 1000000};
     if (!shows_all) {
         meter_begin(subject, activity, 0);
     }
@@ -116,6 +142,9 @@ void tool_output_write(struct tool_output *o, struct bytes text)
     }
     o->line[o->line_size] = '\0';
     detail_set(o->line); /* A tool that hangs may be asking a question. */
+    if (clock_now_us(clock_real()) >= o->slow_at_us) {
+        slow_lines_show(o);
+    }
 }
 
 void tool_output_end(struct tool_output *o, bool failed)
@@ -124,10 +153,11 @@ void tool_output_end(struct tool_output *o, bool failed)
     if (o->line_size > 0) {
         line_finish(o, bytes_of("\n", 1));
     }
-    if (failed && o->is_cut) {
-        (void)fputs("skep: the start of this output is left out; --verbose shows it\n", stderr);
+    const bool shows = failed || o->is_slow;
+    if (shows && o->is_cut) {
+        (void)fprintf(stderr, "%s\n", cut_note);
     }
-    if (failed) {
+    if (shows) {
         text_show(o, bytes_of(o->held.data, o->held.size));
     }
     if (o->line_open) {

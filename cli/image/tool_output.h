@@ -1,5 +1,5 @@
 /* What a tool or a build step prints during a deploy. It is held back, and shown only if the tool
- * fails. Meanwhile the progress line (meter.h) has its latest line, which a slow tool thus shows.
+ * fails or becomes slow. Meanwhile the progress line (meter.h) has its latest line.
  *
  *     tool_output_begin -> tool_output_write ... -> tool_output_end
  *
@@ -12,6 +12,8 @@
 enum {
     TOOL_OUTPUT_BYTES_MAX = 4 << 20, /* Of more, the last half at least is held. */
     TOOL_OUTPUT_LINE_BYTES_MAX = 1024,
+    TOOL_OF_USER_SLOW_S = 30,
+    TOOL_OF_SKEP_SLOW_S = 120, /* Ordinary downloads take a minute. */
 };
 
 enum tool_kind {
@@ -21,7 +23,9 @@ enum tool_kind {
 
 struct tool_output {
     enum tool_kind kind;
+    uint64_t slow_at_us; /* by the monotonic clock */
     struct buffer held;
+    bool is_slow;   /* whole lines are no longer held */
     bool is_cut;    /* the start of the output is gone */
     bool line_open; /* standard error does not end in a newline */
     char line[TOOL_OUTPUT_LINE_BYTES_MAX + 1];
@@ -36,8 +40,9 @@ bool tool_output_is_verbose(void);
 /* Also begins a phase of the meter. */
 void tool_output_begin(struct tool_output *o, enum tool_kind kind, const char *subject,
                        const char *activity);
+/* Call it regularly, also without text, so that a silent tool is found to be slow. */
 void tool_output_write(struct tool_output *o, struct bytes text);
-/* Ends the meter's phase, and prints the held output of a tool that has failed. */
+/* Ends the meter's phase, and prints the held output of a tool that has failed or was slow. */
 void tool_output_end(struct tool_output *o, bool failed);
 
 #endif

@@ -3,7 +3,6 @@
 import concurrent.futures
 import fcntl
 import os
-import re
 import subprocess
 import time
 import unittest
@@ -122,11 +121,12 @@ class Readiness(ClusterCase):
         self.addCleanup(deploy.kill)
         os.close(writer)
         wait_for(lambda: cluster.skep("function", "show", "moved", check=False).returncode == DONE, "the deploy is committed")
+        index = self.show("moved")["index"]
         cluster.transfer(cluster.followers()[0])
         cluster.skep("node", "uncordon", "n1")
-        index = re.search(rb"index (\d+)", output.read())[1]
+        self.assertIn(b"moved is deployed", output.read())
         said = deploy.communicate(timeout=COMMAND_SECONDS)[1].decode()
-        self.assertEqual((deploy.returncode, "did not start" in said, self.show("moved")["index"]), (FAILED, True, int(index)), said)
+        self.assertEqual((deploy.returncode, "did not start" in said, self.show("moved")["index"]), (FAILED, True, index), said)
 
 
 # It takes longer to stop than a trial waits for free capacity.

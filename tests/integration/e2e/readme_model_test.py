@@ -11,6 +11,7 @@ DOWNLOAD_SETTINGS = ("HF_", "PIP_", "UV_", "SSL_", "REQUESTS_", "HTTP", "NO_PROX
 PERSONAL_SETTINGS = ("HF_TOKEN", "HF_TOKEN_PATH", "HF_HOME", "HF_HUB_CACHE")
 DEPLOY_LINES_MAX = 20
 SLOW_STEP = re.compile(r", \d+ s(: | left$|$)")  # How many progress lines there are depends on the machine.
+SLOW_OUTPUT = re.compile(r"(?ms)^skep: this step is slow.*?(?=^(packages\.\w+|search\.py:\d+): (?!running,|installing,)|^uploaded )")
 
 
 class Readme(OwnCluster):
@@ -28,7 +29,7 @@ class Readme(OwnCluster):
     def test_the_model_gets_a_snapshot_and_answers(self):
         self.check("skep dev --detach", "...\n")
         self.follow("README.md", "A model in one file")
-        lines = [line for line in self.deploy_output.splitlines() if not SLOW_STEP.search(line)]
+        lines = [line for line in SLOW_OUTPUT.sub("", self.deploy_output).splitlines() if not SLOW_STEP.search(line)]
         self.assertLessEqual(len(lines), DEPLOY_LINES_MAX, self.deploy_output)
         self.assertNotRegex(self.deploy_output, r"index \d")
         self.check("skep dev stop", "...\n")

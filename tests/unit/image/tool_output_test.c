@@ -52,6 +52,30 @@ static void warnings_of_package_tools_are_shown_once(void **state)
     expect(TOOL_OF_SKEP, "warning: one\ntwo\n", true, "warning: one\ntwo\n");
 }
 
+static void a_slow_tool_shows_its_earlier_and_later_output(void **state)
+{
+    (void)state;
+    char *said = NULL;
+    size_t size = 0;
+    FILE *real = stderr;
+    struct tool_output o;
+    stderr = open_memstream(&said, &size);
+    tool_output_begin(&o, TOOL_OF_USER, "step", "running");
+    tool_output_write(&o, bytes_of("one\ntw", 6));
+    (void)fputs("[slow]", stderr);
+    o.slow_at_us = 0;
+    tool_output_write(&o, bytes_of("", 0));
+    (void)fputs("[silent]", stderr);
+    tool_output_write(&o, bytes_of("o\nthree", 7));
+    (void)fputs("[end]", stderr);
+    tool_output_end(&o, false);
+    (void)fclose(stderr);
+    stderr = real;
+    assert_string_equal(said, "[slow]skep: this step is slow, so its output follows\none\n"
+                              "[silent]two\n[end]three\n");
+    free(said);
+}
+
 static void verbose_shows_everything(void **state)
 {
     (void)state;
@@ -81,6 +105,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_a_failure_shows_the_output),
         cmocka_unit_test(warnings_of_package_tools_are_shown_once),
+        cmocka_unit_test(a_slow_tool_shows_its_earlier_and_later_output),
         cmocka_unit_test(verbose_shows_everything),
         cmocka_unit_test(endless_output_keeps_its_end),
     };
