@@ -114,6 +114,7 @@ struct listing {
     const struct log_filter *filter;
     struct buffer *extents;
     struct log_data *answer;
+    uint32_t function_at;
 };
 
 static void entry_list(const struct listing *to, const struct log_entry *e)
@@ -124,25 +125,37 @@ static void entry_list(const struct listing *to, const struct log_entry *e)
         return;
     }
     to->answer->function = e->log.function;
+    extent.function_at = to->function_at;
     if (!status_is_ok(buffer_append(to->extents, &extent, sizeof extent))) {
         to->answer->code = STATUS_NOMEM;
         to->answer->message = "the leader is out of memory";
     }
 }
 
+static void function_list(const struct log_store *s, const struct listing *to, const char *name)
+{
+    const struct log_function *f = log_store_find_function(s, name);
+    for (const struct log_entry *e = f != NULL ? f->entries : NULL; e != NULL; e = e->next) {
+        entry_list(to, e);
+    }
+    if (f != NULL && id_is_zero(to->request->invocation)) {
+        to->answer->offset = later(to->answer->offset, f->evicted_ms);
+    }
+}
+
 void log_store_list(const struct log_store *s, const struct logs *request,
                     const struct log_filter *filter, struct buffer *extents, struct log_data *out)
 {
-    const struct listing to = {request, filter, extents, out};
+    struct listing to = {request, filter, extents, out, 0};
     *out = (struct log_data){.listed = true, .message = "", .function = ""};
     if (!id_is_zero(request->instance)) {
         entry_list(&to, log_store_find(s, request->instance));
-    } else if (request->selector[0] != '\0') {
-        const struct log_function *f = log_store_find_function(s, request->selector);
-        for (const struct log_entry *e = f != NULL ? f->entries : NULL; e != NULL; e = e->next) {
-            entry_list(&to, e);
+    } else if (request->functions_count > 0) {
+        for (; to.function_at < request->functions_count; to.function_at++) {
+            function_list(s, &to, request->functions[to.function_at].text);
         }
-        out->offset = f != NULL && id_is_zero(request->invocation) ? f->evicted_ms : 0;
+    } else if (request->selector[0] != '\0') {
+        function_list(s, &to, request->selector);
     } else if (!id_is_zero(request->invocation)) {
         /* Without a function, the stream only wants to learn its name. */
         for (const struct log_entry *e = s->entries; e != NULL && extents->size == 0;

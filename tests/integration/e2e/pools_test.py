@@ -70,12 +70,14 @@ class StoredLogs(ClusterCase):
         cluster.skep("pool", "set", "cpu", "--idle", "1s", "--max", "1")
         cluster.skep("namespace", "create", "shop")
         small = {"resources": "{cpu: 100m}", "scaling": "{idle: 1s, max: 1}"}
-        cluster.deploy_python("job", self.CODE, **small)
+        keys = {"application": "night", "runtime": "python", "handler": "main.py:handle", "functions": "{job: {}, mail: {}}", **small}
+        manifest = "".join(f"{key}: {value}\n" for key, value in keys.items())
+        cluster.deploy_files("night", {"main.py": self.CODE, "skep.yaml": manifest})
         cluster.deploy_python("shop/job", self.CODE, **small)
         cluster.deploy_python("patients", self.CODE, data_class="phi", **small)
         absent = cluster.followers()[0]
         cluster.kill(absent)
-        work = ("job", "first"), ("job", "second"), ("shop/job", "shop"), ("patients", "phi")
+        work = ("job", "first"), ("job", "second"), ("mail", "mail"), ("shop/job", "shop"), ("patients", "phi")
         ids = [cluster.skep("spawn", name, "--data", f'"{text}"').stdout.decode().strip() for name, text in work]
         for invocation in ids:
             cluster.skep("result", invocation, "--wait", timeout=MACHINE_SECONDS)
@@ -93,11 +95,13 @@ class StoredLogs(ClusterCase):
             cluster.restart(name)
         cluster.transfer(absent)
         second = [f"line {n} of second" for n in range(3)]
-        wait_for(lambda: len(self.lines("job")) == 6 and self.lines("shop/job"), "the new leader has the logs")
+        wait_for(lambda: len(self.lines("job")) == 6 and self.lines("mail") and self.lines("shop/job"), "the new leader has the logs")
         self.assertEqual(self.lines(ids[1]), second)
         self.assertEqual(self.lines(ids[1], "--lines", "1"), second[2:])
         self.assertEqual(self.lines("job", "--grep", "1 of sec"), second[1:2])
         self.assertEqual(self.lines("patients"), [])
+        merged = map(json.loads, cluster.skep("app", "logs", "night", "--grep", "line 1", "-o", "json").stdout.splitlines())
+        self.assertCountEqual([(line["function"], line["text"]) for line in merged], [(name, f"line 1 of {text}") for name, text in work[:3]])
         row = json.loads(cluster.skep("logs", "shop/job", "-o", "json").stdout.splitlines()[0])
         self.assertRegex(row["node"], "^cpu-")
         self.assertEqual(self.lines(row["instance"]), [f"line {n} of shop" for n in range(3)])
