@@ -116,6 +116,9 @@ static struct status image_plan(const struct core *c, const struct hold_save *m,
                                       : top != NULL       ? &top->spec
                                                           : &none;
     const bool is_step = spec->builder == BUILDER_STEP;
+    /* No function has the package layers that came with the sandbox's own root. */
+    const bool keeps_layers = m->for_ms != 0 || (choice.saved_root != NULL &&
+                                                 choice.saved_root->spec.saved_layers_count > 0);
     struct image_run unknown = {.user = "", .user_error = "the image has no record of its USER"};
     struct name space;
     qname_namespace(spec->name, &space);
@@ -141,7 +144,7 @@ static struct status image_plan(const struct core *c, const struct hold_save *m,
                                      .saved_phi = !is_step && spec_is_sensitive(spec),
                                      .saved_for_ms = m->for_ms,
                                      .saved_layers = chosen.layers,
-                                     .saved_layers_count = m->for_ms != 0 ? chosen.layers_count : 0,
+                                     .saved_layers_count = keeps_layers ? chosen.layers_count : 0,
                                      .env = config->env,
                                      .env_count = config->env_count,
                                      .workdir = config->workdir,

@@ -12,6 +12,7 @@
 #include "scheduler/core/access/image_rights.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/save_plan.h"
+#include "scheduler/state/jobs/jobs_internal.h"
 #include "tests/unit/scheduler/durable_kit.h"
 
 enum { AGENT = 101, MIB = 1 << 20 };
@@ -125,6 +126,48 @@ static void a_phi_save_starts_only_in_phi_functions(void **state)
                      STATUS_DENIED);
 }
 
+static void a_save_keeps_the_package_layers_that_came_with_its_root(void **state)
+{
+    struct world *w = *state;
+    struct save_plan plan;
+    struct image_run run, found = {.user = ""};
+    struct hold_save m = held(w, "f");
+    const struct command raise = {.type = COMMAND_CLUSTER_VERSION,
+                                  .command_cluster_version = {.version = SAVE_EXPIRY_VERSION}};
+    assert_int_equal(world_apply(w, &raise).code, STATUS_OK);
+    m.name = "first";
+    assert_int_equal(save_plan_make(w->core, 1, &m, &plan, NULL).code, STATUS_OK);
+    const struct image_spec packed = {.digest = key,
+                                      .bytes = 4096,
+                                      .content_lists = bytes_of(&key, sizeof key),
+                                      .content_chunks = 1,
+                                      .run = &found,
+                                      .run_count = 1};
+    struct image_spec image = save_plan_image(&plan, &packed, &run);
+    image.saved_layers = &(struct pair){.key = "conda", .value = "layer"};
+    image.saved_layers_count = 1;
+    const struct command put = {
+        .type = COMMAND_IMAGE_PUT, .time_ms = w->now.unix_ms, .command_image_put.spec = &image};
+    assert_int_equal(world_apply(w, &put).code, STATUS_OK);
+
+    /* The hold becomes a sandbox that has started from that save. */
+    struct job_table *jobs = &w->core->catalog.jobs;
+    struct job *j = jobs_find(jobs, m.hold);
+    struct state_job content;
+    jobs_content(jobs, j, &plan.arena, &content);
+    content.options = &(struct hold_options){
+        .saved = "first", .image = images_find_saved(&w->core->catalog.images, &image)->pin};
+    content.options_count = 1;
+    slot_put(jobs, j, &content);
+    j->has_options = true;
+    arena_close(&plan.arena);
+
+    m.name = "second";
+    assert_int_equal(save_plan_make(w->core, 1, &m, &plan, NULL).code, STATUS_OK);
+    assert_int_equal(plan.image.saved_layers_count, 1);
+    arena_close(&plan.arena);
+}
+
 static void stacks_stay_shallow_without_copying_a_large_layer(void **state)
 {
     (void)state;
@@ -155,6 +198,7 @@ int main(void)
         TEST(only_the_owner_saves_a_sandbox_and_never_as_a_step),
         TEST(the_leader_chooses_the_namespace_and_key_of_a_step),
         TEST(a_phi_save_starts_only_in_phi_functions),
+        TEST(a_save_keeps_the_package_layers_that_came_with_its_root),
         cmocka_unit_test(stacks_stay_shallow_without_copying_a_large_layer),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
