@@ -452,6 +452,20 @@ class FromVersionTwenty(Files):
         self.assertEqual(accepted.returncode, DONE, accepted.stderr)
         self.end(process)
 
+    def test_ignore_errors_waits_for_version_21_and_outlives_its_leader(self) -> None:
+        os.mkdir(os.path.join(self.folder, "tolerant"))
+        self.write("tolerant/skep.yaml", "name: tolerant\ncommand: [cat]\nscaling: {ignore_errors: yes}\n")
+        process = self.serve(BIN)
+        refused = run([os.path.join(BIN, "skep"), "deploy", "tolerant", "--at-once"], env=self.environ, cwd=self.folder, text=True)
+        self.assertEqual(refused.returncode, USAGE, refused.stderr)
+        self.assertRegex(refused.stderr, "scaling.ignore_errors needs cluster version 21.*skep cluster finalize")
+        self.skep("cluster", "finalize")
+        self.skep("deploy", "tolerant", "--at-once")
+        self.end(process)
+        process = self.serve(BIN)
+        self.assertIn("no changes", self.skep("deploy", "tolerant", "--plan"))
+        self.end(process)
+
     def test_layers_are_named_by_their_lists_from_version_21_on(self) -> None:
         def deploy(*args: str) -> set[str]:
             self.skep("deploy", "model", "--at-once", *args)
