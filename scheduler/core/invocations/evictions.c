@@ -65,12 +65,18 @@ static bool evict(struct core *c, struct core_time now, struct eviction *e, cons
 /* own: of e's namespace only; otherwise of any. */
 static void batch_start(struct core *c, struct core_time now, struct eviction *e, bool own)
 {
-    for (const struct job_function *f = c->catalog.jobs.functions; f != NULL; f = f->hh.next) {
-        const struct job *j = f->lists[JOB_LIST_EVICTABLE];
+    const struct job_function *f = c->catalog.jobs.functions;
+    for (; f != NULL; f = jobs_function_next(f)) {
+        /* A hold that has ended counts as canceled, also with the output of its entry point. */
+        const struct job *j =
+            f->lists[f->hold != HOLD_NONE ? JOB_LIST_CANCELED : JOB_LIST_EVICTABLE];
         if (j == NULL || (own && strcmp(f->space->name.text, e->space.text) != 0)) {
             continue;
         }
         for (; j != NULL; j = j->list_next) {
+            if (j->release != OUTPUT_EVICTABLE) {
+                continue;
+            }
             if (c->evictions_pending == EVICTION_BATCH_MAX || e->bytes >= EVICTION_BYTES_MAX ||
                 !evict(c, now, e, j)) {
                 return;

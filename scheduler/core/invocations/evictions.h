@@ -1,6 +1,6 @@
 /* Frees space in the payload stores by deleting evictable outputs: those that their readers have
- * released lazily. Nothing is evicted until a store refuses a payload, so a repeated map normally
- * finds all its outputs.
+ * released lazily, and those of sandboxes. Nothing is evicted until a store refuses a payload, so a
+ * repeated map normally finds all its outputs.
  *
  *     a payload is refused -> evictions_ask -> one batch of command_release at a time -> a pause,
  *     in which the files are deleted

@@ -1,6 +1,7 @@
 #include "scheduler/core/invocations/holds.h"
 
 #include "common/silence.h"
+#include "proto/hold_ends.h"
 #include "proto/routed.h"
 #include "scheduler/core/access/audit.h"
 #include "scheduler/core/access/demands.h"
@@ -132,6 +133,22 @@ void holds_reported(struct core *c, struct instance *i, const struct instance_re
         audit_note_held(c, j, &i->side->id);
         outcomes_tell_held(c, j);
     }
+}
+
+void holds_instance_stopped(struct core *c, struct core_time now, const struct instance *i)
+{
+    const struct job *j = hold_of(i);
+    if (j == NULL || j->function->hold != HOLD_EXEC || j->state != INVOCATION_QUEUED ||
+        j->running == NULL || !i->confirmed || i->forced ||
+        core_cluster_version(c) < HOLD_END_VERSION) {
+        return;
+    }
+    const struct result follows = {.invocation = j->id,
+                                   .attempt = j->running->attempt,
+                                   .attempt_term = j->running->attempt_term,
+                                   .instance = i->id,
+                                   .message = ""};
+    core_output_waits(c, now, i->node->peer, &follows, "");
 }
 
 void holds_node_synced(struct core *c, struct core_time now, struct node *n)

@@ -28,6 +28,9 @@ NODISCARD struct status holds_call_find(const struct core *c, const struct peer 
                                         struct errmsg *msg);
 /* Takes what the agent reports about the instance's hold. */
 void holds_reported(struct core *c, struct instance *i, const struct instance_report *r);
+/* The agent has stopped the instance. If the result of its hold is missing, the hold waits for that
+ * result: an entry point's output may still wait for space on the connection. */
+void holds_instance_stopped(struct core *c, struct core_time now, const struct instance *i);
 /* Called once the attempts of the node's registration are adopted. Kills the held instances whose
  * hold has ended or runs elsewhere. */
 void holds_node_synced(struct core *c, struct core_time now, struct node *n);

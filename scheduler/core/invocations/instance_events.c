@@ -185,6 +185,9 @@ void instances_event(struct core *c, struct core_time now, struct node *n,
         const char *message = r->message[0] != '\0' ? r->message : status_text(code);
         crash_loop_ended(now, i, code);
         release_run_exited(c, now, i, code, message);
+        if (code == STATUS_OK) {
+            holds_instance_stopped(c, now, i);
+        }
         instance_gone(c, now, i, code, message);
         return;
     }

@@ -129,6 +129,18 @@ static void block(struct core *c, struct core_time now, struct unstored *u,
     evictions_ask(c, &b->space);
 }
 
+/* The owner waits for the exit code, and a sandbox's output is not worth a blocked namespace. */
+static void hold_end_without_output(struct core *c, struct core_time now, uint64_t peer,
+                                    const struct result *r, const struct job *j)
+{
+    struct result bare = *r;
+    bare.output = bytes_of(NULL, 0);
+    bare.output_ref = (struct digest){{0}};
+    bare.output_bytes = 0;
+    evictions_ask(c, &j->function->space->name);
+    durable_late(c, now, peer, &bare);
+}
+
 static void take_refusal(struct core *c, struct core_time now, uint64_t peer,
                          const struct result *r, const char *why)
 {
@@ -137,6 +149,8 @@ static void take_refusal(struct core *c, struct core_time now, uint64_t peer,
     if (j == NULL || j->state != INVOCATION_QUEUED) {
         /* Canceled or expired meanwhile: the agent is told to forget the output. */
         durable_late(c, now, peer, r);
+    } else if (j->function->hold != HOLD_NONE) {
+        hold_end_without_output(c, now, peer, r, j);
     } else if (u != NULL) {
         block(c, now, u, j->function, why);
     }

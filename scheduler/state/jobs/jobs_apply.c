@@ -590,6 +590,8 @@ struct status jobs_finish(struct job_table *t, uint64_t time_ms, const struct co
         s->exit_code = f->exit_code;
         if (f->hold_end == HOLD_END_EXIT) {
             output_put(&c, f, bytes_of(NULL, 0));
+            /* Nobody releases this output, and it must not keep results out of the stores. */
+            s->release = digest_is_zero(&f->output_ref) ? OUTPUT_KEPT : OUTPUT_EVICTABLE;
         }
         end(&c, time_ms, INVOCATION_CANCELED, f->code != STATUS_OK ? f->code : STATUS_CANCELED,
             f->message);
@@ -889,6 +891,15 @@ bool jobs_function_discard(struct job_table *t, uint64_t time_ms, const char *fu
     return true;
 }
 
+/* The hold's outcome stays readable, for its exit code. */
+static void hold_output_drop(struct job_table *t, struct job *j)
+{
+    struct change c = change_begin(t, j);
+    c.content.release = OUTPUT_KEPT;
+    output_drop(&c);
+    change_end(&c, INVOCATION_CANCELED, j->end_ms);
+}
+
 struct status jobs_release_output(struct job_table *t, const struct command_release *r,
                                   struct errmsg *msg)
 {
@@ -899,6 +910,12 @@ struct status jobs_release_output(struct job_table *t, const struct command_rele
     }
     if (r->forget && j->function->hold == HOLD_NONE) {
         return jobs_purge(t, &(struct command_purge){j->id}, msg);
+    }
+    if (j->function->hold != HOLD_NONE && j->release == OUTPUT_EVICTABLE) {
+        if (!r->lazy) {
+            hold_output_drop(t, j);
+        }
+        return status_ok();
     }
     if (j->state != INVOCATION_DONE) {
         return status_fail(msg, STATUS_CONFLICT, "the invocation has no output: it %s",

@@ -236,7 +236,9 @@ static struct status content_check(const struct job_table *t, const struct state
                 s->priority >= 1 && s->priority <= SPAWN_PRIORITY_MAX &&
                 !id_is_zero(s->invocation) && s->trace.size <= TRACE_CONTEXT_BYTES_MAX &&
                 s->hold < HOLD_KINDS;
-    if (!fits || s->release > (s->state == INVOCATION_DONE ? OUTPUT_DELETED : OUTPUT_KEPT)) {
+    const bool is_ended_hold = s->hold != HOLD_NONE && s->state == INVOCATION_CANCELED;
+    const uint32_t release_max = is_ended_hold ? OUTPUT_EVICTABLE : OUTPUT_KEPT;
+    if (!fits || s->release > (s->state == INVOCATION_DONE ? OUTPUT_DELETED : release_max)) {
         return status_fail(msg, STATUS_CORRUPT, "an invocation in the snapshot is out of range");
     }
     if (!list_fits(s->payload_parts, s->payload_bytes) ||

@@ -1,6 +1,7 @@
 """Sandboxes as libraries for Modal use them: names, tags, snapshots, and entry points that nobody polls."""
 
 import asyncio
+import contextlib
 import json
 import os
 import pathlib
@@ -78,6 +79,11 @@ class Sandboxes(ClusterCase):
         token = self.cluster.skep("token", "create", "reader", "--role", "payload-reader", "--in", "default").stdout.decode().strip()
         asks = f"from skep.app import cluster; print(cluster.request('GET', '/invocations/{long.id}/sandbox')['output_bytes'])"
         self.assertEqual(self.elsewhere(asks, SKEP_TOKEN=token), "0")
+        self.cluster.skep("release", long.id)
+        with mock.patch("skep._client.sandbox.explain") as explain:
+            released = skep.Sandbox.from_id(long.id)
+            self.assertEqual((released.stdout.read(), released.returncode), ("", 0))
+        self.assertIn("has not kept the unread output", explain.call_args.args[0])
 
     def test_a_reader_gets_all_output_of_an_entry_point_that_exits_meanwhile(self) -> None:
         def read(number: int) -> tuple[int, int]:
@@ -86,6 +92,17 @@ class Sandboxes(ClusterCase):
 
         with ThreadPoolExecutor(4) as pool:
             self.assertEqual(list(pool.map(read, range(8))), [(number * 100000, number) for number in range(8)])
+
+    def test_entry_points_that_exit_together_keep_their_codes_and_output(self) -> None:
+        def finish(box: skep.Sandbox) -> tuple[int, int]:
+            with contextlib.suppress(skep.Gone):
+                box.write("/tmp/go", "")
+            self.await_end(box)
+            return len(box.stdout.read()), box.returncode
+
+        boxes = [self.create("sh", "-c", f"head -c 3M /dev/zero; until [ -e /tmp/go ]; do sleep 0.05; done; exit {code}") for code in range(8)]
+        with ThreadPoolExecutor(8) as pool:
+            self.assertEqual(list(pool.map(finish, boxes)), [(3 << 20, code) for code in range(8)])
 
     def test_names_and_tags_select_only_the_callers_sandboxes(self) -> None:
         async def listed(**filters) -> list[str]:

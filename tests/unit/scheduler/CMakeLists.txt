@@ -35,6 +35,7 @@ skep_test(scheduler_release_rule_test SOURCES release_rule_test.c LINK scheduler
 skep_test(scheduler_release_capacity_test SOURCES release_capacity_test.c release_kit.c LINK scheduler_world)
 skep_test(scheduler_release_runs_test SOURCES release_runs_test.c release_kit.c LINK scheduler_world)
 skep_test(scheduler_releases_test SOURCES releases_test.c release_kit.c LINK scheduler_world)
+skep_test(scheduler_hold_exits_test SOURCES hold_exits_test.c LINK scheduler_world)
 skep_test(scheduler_holds_test SOURCES holds_test.c LINK scheduler_world)
 skep_test(scheduler_sandbox_links_test SOURCES sandbox_links_test.c LINK scheduler_world)
 skep_test(scheduler_hold_notices_test SOURCES hold_notices_test.c workload.c LINK scheduler_world)

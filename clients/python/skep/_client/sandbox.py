@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol, cast, overload
 from .._caller import aio
 from .._caller.aio import Waits, dual, dual_iter_static, dual_static
 from .._caller.aliases import Command, Duration
+from .._caller.console import explain
 from .._caller.errors import Canceled, Crashed, Failed, Gone, Invalid, Timeout
 from .._caller.function import Function
 from .._caller.options import key_or_random, milliseconds_of
@@ -727,6 +728,8 @@ class Sandbox(Hold):
         if isinstance(end, Gone):
             await self._look(waits)
             self._set_end(sandbox_end.unexplained(str(end)))  # The outcome may not be there yet.
+            if self._end is not None and self._end.lacks_output:
+                explain(f"the cluster has not kept the unread output of the sandbox {self.id}")
         else:
             with contextlib.suppress(Gone):
                 await self._record_exit(waits, end)

@@ -23,6 +23,7 @@ class End(NamedTuple):
     returncode: int
     message: str
     output: bytes = b""  # after EXIT: the last response of the entry point, if its node kept that
+    lacks_output: bool = False  # The cluster has no such response, and this client saw no exit.
 
 
 def exited(code: int) -> End:
@@ -62,7 +63,8 @@ def of(outcome: Mapping[str, Any]) -> End:
     fields = outcome if "ended_by" in outcome else _fields_of_release_0_2(outcome)
     message = f"the sandbox has ended: {outcome['message']}"
     if fields["ended_by"] == EXIT:
-        return End(EXIT, fields["exit_code"], message, _output_of(outcome))
+        output = _output_of(outcome)
+        return End(EXIT, fields["exit_code"], message, output, lacks_output=not output)
     if fields["ended_by"] in (TIMEOUT, IDLE):
         return End(fields["ended_by"], _TIMED_OUT, message)
     return unexplained(message)
