@@ -8,6 +8,7 @@
 #ifndef SCHEDULER_CORE_STATS_ACTIVITY_H
 #define SCHEDULER_CORE_STATS_ACTIVITY_H
 
+#include "common/share_table.h"
 #include "scheduler/core/base/parts.h"
 #include "scheduler/core/stats/counted_calls.h"
 #include "scheduler/core/stats/failures.h"
@@ -43,8 +44,9 @@ struct activities {
     struct counted_calls counted;
     struct activity *sweep_next;
     uint64_t sweep_due_us;
-    struct activity *save_next; /* of core_activity_save */
-    struct activity_feed *feed; /* activity_copies.c; NULL: no follower gets copies */
+    struct activity *save_next;       /* of core_activity_save, like the next */
+    struct share_table saved_buckets; /* the bytes of the series that have kept their buckets */
+    struct activity_feed *feed;       /* activity_copies.c; NULL: no follower gets copies */
 };
 
 void activities_close(struct core *c);

@@ -12,8 +12,6 @@ enum {
     COPY_OVERHEAD_BYTES = 96,
     FAILURE_OVERHEAD_BYTES = 224,
     PART_BYTES_MAX = 4 << 20, /* of a saved batch */
-    /* Beyond this size, the file has only percentiles, so that no namespace crowds out another. */
-    SAVED_BUCKETS_BYTES_MAX = 128 << 20,
 };
 
 struct follower {
@@ -268,6 +266,26 @@ static struct status batch_save(struct activity_feed *batch, struct buffer *out)
     return s;
 }
 
+/* Takes the series from its namespace's share of the file, if it still fits. */
+static enum series_form saved_form_take(struct core *c, const struct activity *a)
+{
+    struct share_table *shares = &c->activities->saved_buckets;
+    const char *name = a->key.name.text;
+    const struct share_holder holder =
+        a->key.kind == ACTIVITY_FUNCTION
+            ? share_holder_of_function(name)
+            : share_holder_of_namespace(a->key.kind == ACTIVITY_NAMESPACE ? name : "");
+    size_t bytes = 0;
+    for (unsigned k = 0; k < SERIES_TIERS; k++) {
+        bytes += a->series.tiers[k].size;
+    }
+    if (!share_table_fits(shares, holder, bytes, ACTIVITY_SAVED_BUCKETS_BYTES_MAX)) {
+        return SERIES_WITH_PERCENTILES;
+    }
+    share_table_add(shares, holder, bytes);
+    return form_of(c);
+}
+
 struct status core_activity_save(struct core *c, struct buffer *out, bool *more)
 {
     struct activities *all = c->activities;
@@ -275,12 +293,13 @@ struct status core_activity_save(struct core *c, struct buffer *out, bool *more)
     if (batch == NULL) {
         return status_of(STATUS_NOMEM);
     }
-    const enum series_form form =
-        out->size < SAVED_BUCKETS_BYTES_MAX ? form_of(c) : SERIES_WITH_PERCENTILES;
-    all->save_next = out->size == 0 ? all->all : all->save_next;
+    if (out->size == 0) {
+        all->save_next = all->all;
+        all->saved_buckets = (struct share_table){.total = 0};
+    }
     for (; all->save_next != NULL && !batch_is_full(batch);
          all->save_next = all->save_next->hh.next) {
-        whole_add(batch, all->save_next, form);
+        whole_add(batch, all->save_next, saved_form_take(c, all->save_next));
     }
     const struct status s = batch_save(batch, out);
     batch_clear(batch);

@@ -15,6 +15,10 @@
 struct activity;
 struct series_step;
 
+/* The bytes of a file's series that keep their buckets, divided as common/share.h says. Further
+ * series are saved with each step's percentiles. */
+enum { ACTIVITY_SAVED_BUCKETS_BYTES_MAX = 64 << 20 };
+
 enum { ACTIVITY_VERSION = 10, ACTIVITY_FOLLOWERS_MAX = 16 };
 
 /* For the edge: the peers that get copies from now on, each of which reads ACTIVITY_VERSION. A

@@ -21,7 +21,8 @@ enum {
     FORM_PLAIN = 1,
     FORM_SEALED = 2,
     WRITE_EVERY_US = 120000000,
-    PARTS_BYTES_MAX = 256 << 20, /* Later subjects are left out. */
+    /* Later subjects are left out. Buckets come on top, so that they displace no subject. */
+    PARTS_BYTES_MAX = (256 << 20) + 2 * ACTIVITY_SAVED_BUCKETS_BYTES_MAX,
     FILE_BYTES_MAX = PARTS_BYTES_MAX + (1 << 20),
     PATH_BYTES = CONFIG_PATH_BYTES_MAX + 16,
 };

@@ -444,6 +444,48 @@ static void a_restarted_scheduler_has_what_it_saved_without_error_texts(void **s
     buffer_close(&saved);
 }
 
+static struct series *series_of(struct world *w, const char *function)
+{
+    return &activity_get_born(w->core, ACTIVITY_FUNCTION, function, 1)->series;
+}
+
+static void a_namespace_with_large_series_loses_only_its_own_buckets(void **state)
+{
+    struct world *w = *state;
+    struct series_step step = {.values[SERIES_CALLS] = 1};
+    for (uint32_t k = 0; k < DURATION_BUCKETS; k++) {
+        usage_spread_add(&step.durations[SERIES_OF_CALLS], duration_bucket_middle_us(k),
+                         UINT64_C(1) << 48);
+    }
+    for (step.number = 0; step.number < SERIES_STEPS_MAX; step.number++) {
+        series_put(series_of(w, "busy/first"), &step);
+    }
+    struct buffer large = {0}, saved = {0};
+    assert_true(
+        status_is_ok(series_encode(series_of(w, "busy/first"), SERIES_WITH_BUCKETS, &large)));
+    char last[32];
+    for (size_t k = 0; k <= ACTIVITY_SAVED_BUCKETS_BYTES_MAX / large.size; k++) {
+        (void)snprintf(last, sizeof last, "busy/f%zu", k);
+        assert_true(
+            status_is_ok(series_decode(series_of(w, last), bytes_of(large.data, large.size))));
+    }
+    assert_true(
+        status_is_ok(series_decode(series_of(w, "quiet/f"), bytes_of(large.data, large.size))));
+    bool more = true;
+    for (unsigned slices = 0; more; slices++) {
+        assert_in_range(slices, 0, 1000);
+        assert_int_equal(core_activity_save(w->core, &saved, &more).code, STATUS_OK);
+    }
+    struct world *f = follower_connect(w);
+    assert_int_equal(core_activity_load(f->core, bytes_of(saved.data, saved.size)).code, STATUS_OK);
+    const size_t whole = series_of(w, "busy/first")->tiers[0].size;
+    assert_int_equal(series_of(f, "busy/first")->tiers[0].size, whole);
+    assert_in_range(series_of(f, last)->tiers[0].size, 1, whole / 10);
+    assert_int_equal(series_of(f, "quiet/f")->tiers[0].size, whole);
+    buffer_close(&large);
+    buffer_close(&saved);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -453,6 +495,7 @@ int main(void)
         WITH(setup_latest, time_that_no_leader_saw_is_a_gap),
         WITH(setup_latest, a_lost_node_has_gaps),
         WITH(setup_latest, the_range_chooses_the_step),
+        WITH(setup_latest, a_namespace_with_large_series_loses_only_its_own_buckets),
         WITH(setup_latest, one_slow_call_is_not_the_p99_of_a_range_or_of_a_sum),
         WITH(setup_latest, a_new_function_of_the_same_name_begins_empty),
         WITH(setup_latest, it_begins_empty_also_while_the_old_instances_stop),
