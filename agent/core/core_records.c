@@ -10,6 +10,7 @@
 #include "common/duration_bucket.h"
 #include "common/runner/http_head.h"
 #include "common/runner/item_kind.h"
+#include "common/share_table.h"
 #include "proto/routed.h"
 
 #include <stdio.h>
@@ -19,7 +20,9 @@ enum {
     BATCH_MS = 5,
     BATCH_MAX = 256,
     URGENT_US = 100000, /* after an attempt that the leader has assigned */
-    SUMS_MAX = 4096,    /* beyond these, new users and durations are counted together */
+    /* Of each kind, divided as common/share.h says. Beyond these, new users or durations of a
+     * function are counted together. */
+    SUMS_MAX = 4096,
     MESSAGE_BYTES_MAX = 1024,
 };
 
@@ -42,6 +45,7 @@ struct core_records {
     uint64_t due_us;
     struct arena texts;
     struct core_sum *sums;
+    struct share_table tried_sums, ended_sums;
     bool has_gap; /* the leader has missed records */
 };
 
@@ -74,7 +78,11 @@ static void sum_add(struct core_records *all, const struct call_record *r, uint3
         like.key.http_status = r->http_status >= 500 ? r->http_status : 0;
     }
     HASH_FIND(hh, all->sums, &like.key, sizeof like.key, s);
-    if (s == NULL && HASH_COUNT(all->sums) >= SUMS_MAX) {
+    struct share_table *shares = event == CALL_TRIED ? &all->tried_sums : &all->ended_sums;
+    const struct share_holder holder = share_holder_of_function(r->function);
+    if (s == NULL && share_table_fits(shares, holder, 1, SUMS_MAX)) {
+        share_table_add(shares, holder, 1);
+    } else if (s == NULL) {
         like.key.bucket = 0;
         like.key.http_status = like.key.http_status != 0 ? 500 : 0;
         memset(like.key.user, 0, sizeof like.key.user);
@@ -270,6 +278,7 @@ void core_records_resume(struct agent_core *c, uint64_t now_us)
     }
     struct core_sum *sums = c->records->sums;
     c->records->sums = NULL;
+    c->records->tried_sums = c->records->ended_sums = (struct share_table){.total = 0};
     HASH_ITER(hh, sums, s, next) {
         struct call_record *r = record_add(c, now_us);
         r->function = text_keep(c->records, s->key.function.text);

@@ -9,6 +9,8 @@
 #include "proto/nested.h"
 #include "tests/unit/agent/recording.h"
 
+#include "proto/routed.h"
+
 #include <stdio.h>
 #include <string.h>
 
@@ -76,6 +78,10 @@ static bool on_send(void *data, uint64_t peer, const struct message *m)
     }
     if (message_caller(m) != NULL) {
         r->caller = *message_caller(m);
+    }
+    for (size_t i = 0; m->type == MESSAGE_CALL_RECORDS && i < m->call_records.records_count; i++) {
+        const struct call_record *record = &m->call_records.records[i];
+        r->ended_sums += record->count > 0 && record->events == CALL_ENDED;
     }
     note(r, "send %llu ", (unsigned long long)peer);
     switch (m->type) {

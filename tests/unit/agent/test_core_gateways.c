@@ -9,6 +9,7 @@
 #include "proto/routed.h"
 #include "tests/unit/agent/recording.h"
 
+#include <stdio.h>
 #include <string.h>
 
 enum { LEADER = 1, GATEWAY = 9, TERM = 5, INDEX = 3, OFFSET = 1000 };
@@ -140,6 +141,35 @@ static void calls_share_a_message_of_records(void **state)
     recording_expect(r, "send 1 call_records\n");
 }
 
+static void call_lasts(struct recording *r, unsigned n, uint64_t us)
+{
+    char user[32];
+    (void)snprintf(user, sizeof user, "user/u%u", n);
+    struct message m = try_of(n);
+    m.invoke.user = user;
+    hear(r, m);
+    r->now_us += us;
+    result_of(r, n, STATUS_OK, "");
+    recording_clear(r);
+}
+
+static void the_sums_of_many_users_leave_durations_apart(void **state)
+{
+    enum { USERS = 5000 };
+    struct recording *r = *state;
+    agent_core_peer_version(r->core, LEADER, ROUTED_VERSION - 1); /* It takes no records. */
+    receive_lead(r, LEADER, TERM, 1000);
+    for (unsigned n = 1; n <= USERS; n++) {
+        call_lasts(r, n, 10);
+    }
+    call_lasts(r, USERS + 1, 1000);
+    call_lasts(r, USERS + 2, 100000);
+    tick_at(r, r->now_us + 10000);
+    agent_core_peer_version(r->core, LEADER, ROUTED_VERSION);
+    receive_lead(r, LEADER, TERM + 1, 1000);
+    assert_int_equal(r->ended_sums, 3);
+}
+
 static void a_call_whose_gateway_stays_away_is_canceled(void **state)
 {
     struct recording *r = *state;
@@ -221,6 +251,7 @@ int main(void)
         TEST(a_try_needs_the_key_a_current_permit_and_a_slot),
         TEST(a_gateway_that_misses_a_change_of_rights_loses_its_earlier_streams),
         TEST(calls_share_a_message_of_records),
+        TEST(the_sums_of_many_users_leave_durations_apart),
         TEST(a_call_whose_gateway_stays_away_is_canceled),
         TEST(a_stream_is_handed_over_only_when_nothing_is_on_its_way),
         TEST(an_adopted_stream_continues_where_its_gateway_is),
