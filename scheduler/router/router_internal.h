@@ -5,14 +5,13 @@
 #include "common/hash.h"
 #include "common/mem.h"
 #include "common/runner/item_kind.h"
+#include "common/share_table.h"
 #include "proto/routed.h"
 #include "scheduler/router/router.h"
 
 #define MS_US UINT64_C(1000)
 
 enum { ROUTER_SILENT_US = 500000 /* without news, after which there is no leader */ };
-
-enum { ROUTER_NOTE_SHARES = 256 /* Namespaces with the same hash have one share. */ };
 
 /* A call's side of a release, which only the leader reads. */
 struct router_origin {
@@ -140,7 +139,7 @@ struct router {
     bool is_outdated;          /* since the last news, an agent has refused a permit */
     bool has_broken;           /* some of them are */
     struct router_note *notes; /* for reports, the oldest first */
-    uint32_t note_shares[ROUTER_NOTE_SHARES];
+    struct share_table single_notes, summed_notes;
     bool is_reporting;
 };
 

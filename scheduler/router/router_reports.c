@@ -4,7 +4,6 @@
 #include "scheduler/router/router_internal.h"
 
 #include "common/duration_bucket.h"
-#include "common/share.h"
 #include "common/trace_context.h"
 
 #include <stdio.h>
@@ -50,36 +49,50 @@ static struct note_key key_of(const char *function)
     return key;
 }
 
-static uint32_t *share_of(struct router *r, const char *function)
+/* NULL for a note that no share bounds: a function has one stall, and one such sum for each
+ * code. */
+static struct share_table *shares_of(struct router *r, const struct note_key *key)
 {
-    struct name space;
-    qname_namespace(function, &space);
-    return &r->note_shares[hash_fnv1a(HASH_FNV1A, space.text, strlen(space.text)) %
-                           ROUTER_NOTE_SHARES];
+    if (!id_is_zero(key->invocation)) {
+        return &r->single_notes;
+    }
+    return key->bucket != 0 ? &r->summed_notes : NULL;
 }
 
-static bool share_has_place(struct router *r, const char *function)
+static bool note_fits(const struct share_table *shares, const char *function)
 {
-    const struct share_use use = {*share_of(r, function) + 1, HASH_COUNT(r->notes) + 1};
-    return share_fits(use, ROUTER_NOTES_MAX);
+    return share_table_fits(shares, share_holder_of_function(function), 1, ROUTER_NOTES_MAX);
+}
+
+static struct router_note *note_find(const struct router *r, const struct note_key *key)
+{
+    struct router_note *n;
+    HASH_FIND(hh, r->notes, key, sizeof *key, n);
+    return n;
 }
 
 static struct router_note *note_get(struct router *r, const struct note_key *key)
 {
-    struct router_note *n;
-    HASH_FIND(hh, r->notes, key, sizeof *key, n);
-    if (n == NULL) {
-        n = mem_must(mem_zalloc(1, sizeof *n));
-        memcpy(&n->key, key, sizeof *key);
-        HASH_ADD(hh, r->notes, key, sizeof n->key, n);
-        (*share_of(r, key->function.text))++;
+    struct router_note *n = note_find(r, key);
+    if (n != NULL) {
+        return n;
+    }
+    n = mem_must(mem_zalloc(1, sizeof *n));
+    memcpy(&n->key, key, sizeof *key);
+    HASH_ADD(hh, r->notes, key, sizeof n->key, n);
+    struct share_table *shares = shares_of(r, key);
+    if (shares != NULL) {
+        share_table_add(shares, share_holder_of_function(key->function.text), 1);
     }
     return n;
 }
 
 static void note_free(struct router *r, struct router_note *n)
 {
-    (*share_of(r, n->key.function.text))--;
+    struct share_table *shares = shares_of(r, &n->key);
+    if (shares != NULL) {
+        share_table_remove(shares, share_holder_of_function(n->key.function.text), 1);
+    }
     HASH_DEL(r->notes, n);
     mem_free(n);
 }
@@ -171,18 +184,22 @@ void router_reports_tick(struct router *r, struct router_time now)
 
 /* ---- Failures ---- */
 
-/* Refusals, and the calls beyond the namespace's share, are summed up. */
+/* Refusals, and the calls beyond the namespace's share, are summed up: by their duration while the
+ * sums fit their share too, and then all together. */
 static struct router_note *failure_note(struct router *r, struct router_time now,
                                         const struct router_failure *failure)
 {
     struct note_key key = key_of(failure->function);
     const uint64_t duration_us = now.mono_us - failure->began_us;
-    if (failure->code != STATUS_LIMIT && share_has_place(r, failure->function)) {
+    if (failure->code != STATUS_LIMIT && note_fits(&r->single_notes, failure->function)) {
         key.invocation =
             id_is_zero(failure->invocation) ? router_id_new(r, now) : failure->invocation;
     } else {
         key.code = failure->code;
         key.bucket = duration_bucket(duration_us);
+        if (note_find(r, &key) == NULL && !note_fits(&r->summed_notes, failure->function)) {
+            key.bucket = 0;
+        }
     }
     struct router_note *n = note_get(r, &key);
     n->count += n->count < UINT32_MAX;
@@ -257,7 +274,7 @@ void router_call_note_failure(struct router *r, struct router_time now, struct r
 void router_call_note_retry(struct router *r, struct router_time now, const struct router_call *c)
 {
     link_wait_note(r, now, c);
-    if (share_has_place(r, c->key.function.text)) {
+    if (note_fits(&r->single_notes, c->key.function.text)) {
         const struct router_failure none = {.function = c->key.function.text,
                                             .invocation = c->id,
                                             .code = STATUS_OK,

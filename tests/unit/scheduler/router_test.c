@@ -688,6 +688,32 @@ static void failures_beyond_the_limit_wait_for_a_leader_as_sums(void **state)
     assert_int_equal(failed, CALLS);
 }
 
+static void the_sums_of_a_namespace_are_bounded_and_displace_no_call_of_another(void **state)
+{
+    enum { FUNCTIONS = 400, DURATIONS = 80 };
+    struct bench *b = *state;
+    char name[32];
+    struct router_failure failure = {.function = name, .code = STATUS_UNKNOWN, .text = ""};
+    for (unsigned k = 0; k < FUNCTIONS * DURATIONS; k++) {
+        (void)snprintf(name, sizeof name, "busy/f%u", k % FUNCTIONS);
+        const unsigned step = k / FUNCTIONS;
+        failure.invocation = (struct id128){1, k};
+        failure.began_us = b->now.mono_us - ((8U + step % 8) << step / 8);
+        router_note_failure(b->router, b->now, &failure);
+    }
+    failure.function = "quiet/f";
+    failure.invocation = (struct id128){2, 1};
+    router_note_failure(b->router, b->now, &failure);
+    uint64_t failed = 0;
+    struct reported all;
+    for (unsigned k = 0; k < 2 * ROUTER_NOTES_MAX / 1024 + 1; k++) {
+        all = report(b, true);
+        failed += all.failed;
+    }
+    assert_int_equal(failed, FUNCTIONS * DURATIONS + 1);
+    assert_int_equal(id_compare(all.last.invocation, failure.invocation), 0);
+}
+
 static void only_the_refusals_of_an_admitted_token_are_reported(void **state)
 {
     struct bench *b = *state;
@@ -732,6 +758,7 @@ int main(void)
         TEST(a_call_that_is_sent_again_is_reported_as_no_failure),
         TEST(the_failure_of_a_handler_is_left_to_its_agent),
         TEST(failures_beyond_the_limit_wait_for_a_leader_as_sums),
+        TEST(the_sums_of_a_namespace_are_bounded_and_displace_no_call_of_another),
         TEST(only_the_refusals_of_an_admitted_token_are_reported),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
