@@ -244,7 +244,8 @@ static void on_idle_due(uv_timer_t *timer)
                    p->undrained ? "the client has read" : "the function has sent",
                    p->target.idle_ms);
     /* Idle WebSockets and event streams, and slow clients, are not the function's failures. */
-    p->upstream_request.timed_out = p->undrained || p->lasts ? NULL : text;
+    const bool waits_for_client = p->undrained || function_upload_is_cut(&p->upload);
+    p->upstream_request.timed_out = waits_for_client || p->lasts ? NULL : text;
     refuse(p, STATUS_TIMEOUT, 0, text);
 }
 

@@ -342,6 +342,7 @@ void upstream_request_cancel(struct upstream_request *r)
     if (r->routed != NULL) {
         upstream_router_cancel(r);
     } else if (r->upstream != NULL) {
+        upstream_router_see_cancel(r->upstream, r);
         leader_tell(r);
         request_forget(r);
     }

@@ -68,6 +68,8 @@ void upstream_router_tell(struct upstream_request *r, const struct message *m);
 /* Sees the last answer to a request, and reports a relayed call that its leader may not count. */
 void upstream_router_see_end(struct upstream *u, const struct upstream_request *r,
                              const struct message *m);
+/* Reports a relayed call that its owner has failed. Its leader sees only a caller that leaves. */
+void upstream_router_see_cancel(struct upstream *u, const struct upstream_request *r);
 /* Settles the address for agents, which is by default in the network of that scheduler. Over
  * loopback, that is the host which the scheduler advertises. */
 void upstream_router_meet(struct upstream *u, const struct link *scheduler, const char *advertised);

@@ -339,6 +339,17 @@ void upstream_router_see_end(struct upstream *u, const struct upstream_request *
     }
 }
 
+void upstream_router_see_cancel(struct upstream *u, const struct upstream_request *r)
+{
+    if (r->granted && r->timed_out != NULL && u->router != NULL) {
+        const struct router_failure failure = {.function = r->function.text,
+                                               .code = STATUS_TIMEOUT,
+                                               .text = r->timed_out,
+                                               .began_us = r->started_ms * 1000};
+        router_note_failure(u->router->router, now_of(u->router), &failure);
+    }
+}
+
 void upstream_router_hear(struct upstream *u, const struct message *m)
 {
     struct upstream_router *g = u->router;

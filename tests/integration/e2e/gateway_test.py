@@ -15,7 +15,7 @@ import sys
 import unittest
 import urllib.parse
 
-from cluster import COMMAND_SECONDS, ClusterCase, pid_alive, run, spawn, wait_for
+from cluster import COMMAND_SECONDS, ClusterCase, free_ports, pid_alive, run, spawn, wait_for
 from web import strict_context
 
 CLIENTS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "clients")
@@ -130,6 +130,10 @@ class GatewayCase(ClusterCase):
         cls.cluster.deploy_files(name, {"server.py": SERVER}, server="[python3, server.py]", web=web, timeout=timeout,
                                  scaling=f"{{max: 1, concurrency: {concurrency}}}", resources="{cpu: 100m}")
         wait_for(lambda: cls.status(name) in (200, 504), f"{name} is routed")
+
+    def await_failures(self, name, wanted):
+        """Waits until the function's listed failures are these pairs of a code and a node."""
+        wait_for(lambda: [(row["code"], row["node"]) for row in self.cluster.rows("function", "failures", name)] == wanted, f"{name} has the failures {wanted}")
 
     @classmethod
     def connect(cls):
@@ -309,6 +313,7 @@ class DataPathTest(GatewayCase):
         self.deploy("hasty", web="{idle: 1s}")
         with self.assertRaises(BROKEN):
             self.ask("GET", "/silent", host="hasty").read()
+        self.await_failures("hasty", [("TIMEOUT", "n1")])
         self.deploy("brief", timeout="1s")
         self.refused(self.ask("GET", "/hold", host="brief"), 504, "the function's timeout has passed")
 
@@ -378,6 +383,26 @@ class LossTest(GatewayCase):
         self.assertEqual(len(response.read()), 10240000)
         wait_for(lambda: not pid_alive(pid), "skep-web ends")
         self.cluster.restart("w1")
+
+    def test_a_gateway_reports_the_relayed_calls_that_it_fails(self):
+        config = pathlib.Path(self.cluster.data, "w1/config.yaml")
+
+        def restart_with(text):
+            self.cluster.kill("w1", signal.SIGTERM)
+            config.write_text(text)
+            self.cluster.restart("w1")
+
+        self.addCleanup(restart_with, config.read_text())
+        restart_with(config.read_text() + f'listen: "127.0.0.1:0"\nadvertise: "127.0.0.1:{free_ports(1)[0]}"\n')  # No agent reaches it.
+        self.deploy("hasty", web="{idle: 1s}")
+        self.assertRaises(BROKEN, self.ask("GET", "/silent", host="hasty").read)
+        self.await_failures("hasty", [("TIMEOUT", "")])
+        self.deploy("cut")
+        response, leader = self.ask("GET", "/drip", host="cut"), self.cluster.elected()
+        self.cluster.kill(leader)
+        self.cluster.restart(leader)
+        self.assertRaises(BROKEN, response.read)
+        self.await_failures("cut", [("UNKNOWN", "")])
 
     def test_a_lost_daemon_never_gives_a_short_success(self):
         config = pathlib.Path(self.cluster.data, "w1/config.yaml")
