@@ -1,9 +1,29 @@
 /* skep stats, function failures and function changes: lists whose options select on the leader. */
 #include "cli/common/cli.h"
 
+#include "cli/common/leader_link.h"
+#include "common/readable.h"
+
 #include <string.h>
 
 enum { ROWS_MAX = 1000, SELECTIONS_VERSION = 10 };
+
+/* One step has the percentiles of the whole range, unless the leader is older. They go to standard
+ * error, so that the table has only steps. */
+static void range_tell(const struct records *steps)
+{
+    for (size_t k = 0; k < steps->rows_count; k++) {
+        const uint64_t p50_us = record_number(&steps->rows[k], "range_p50_us");
+        if (p50_us > 0) {
+            char p50[READABLE_BYTES], p99[READABLE_BYTES];
+            readable_duration(p50_us, p50);
+            readable_duration(record_number(&steps->rows[k], "range_p99_us"), p99);
+            (void)fflush(stdout);
+            (void)fprintf(stderr, "skep: over the whole range, p50 is %s and p99 is %s\n", p50,
+                          p99);
+        }
+    }
+}
 
 static int rows_print(struct cli *cli, struct cli_answer *answer)
 {
@@ -23,7 +43,11 @@ static int rows_print(struct cli *cli, struct cli_answer *answer)
         (void)fputs("skep: only the newest 1,000 rows are shown; name a function or a namespace\n",
                     stderr);
     }
-    return cli_listing_print(cli, &cli->request->listing, answer);
+    const int code = cli_listing_print(cli, &cli->request->listing, answer);
+    if (code == CLI_DONE && !cli->json) {
+        range_tell(&answer->records);
+    }
+    return code;
 }
 
 int verb_stats(struct cli *cli)

@@ -67,3 +67,4 @@ class LostNode(ClusterCase):
         wait_for(lambda: cluster.nodes()["n1"]["state"] == "lost", "the leader has given the calls up too")
         wanted = self.CALLS + 1, [("UNKNOWN", "n1")] * (self.CALLS + 1)
         wait_for(lambda: [self.failures(name) for name in names] == [wanted] * len(names), "the figures are those of the client")
+        self.assertRegex(cluster.skep("stats", "stuck").stderr.decode(), r"over the whole range, p50 is \d\S*s and p99 is \d\S*s\n")

@@ -122,7 +122,11 @@ def recent(args: Arguments) -> int:
     )
     if len(rows) >= _RECENT_ROWS_MAX and args.command.name != "stats":
         console.tell("only the newest 1,000 rows are shown; name a function or a namespace")
-    return print_listing(args, rows)
+    code = print_listing(args, rows)
+    if rows and rows[-1].get("range_p50_us") and not args.wants_json:
+        p50, p99 = (tables.cell(rows[-1], key) for key in ("range_p50_us", "range_p99_us"))
+        console.tell(f"over the whole range, p50 is {p50} and p99 is {p99}")
+    return code
 
 
 def _release_side(release: Row, side: str, prefix: str) -> Row:
