@@ -111,7 +111,8 @@ class Sandboxes(ClusterCase):
         odd = {"a&b=c": "é %+", "empty": ""}
         first = self.create(name="one", tags={"run": "1", **odd}, env={"A": "a"}, workdir="/work")
         second = self.create("cat", tags={"run": "10"})
-        other = self.create(name="one", tags={"run": "1"}, app=skep.App.lookup("agents-2", create_if_missing=True))
+        undeployed = skep.App("agents-2")
+        other = self.create(name="one", tags={"run": "1"}, app=undeployed)
         self.enterContext(skep.function(first._function.name).sandbox())  # A shell is not listed.
         self.assertRaises(AlreadyExistsError, self.create, name="one", cpu=0.06)  # of another function
         second.set_tags({"run": "2"})
@@ -124,6 +125,7 @@ class Sandboxes(ClusterCase):
         wait_for(lambda: [row["state"] for row in self.cluster.rows("sandbox", "list")] == ["running"] * 4, "the node has reported them")
         self.assertEqual(asyncio.run(listed()), ids([other, second, first]))
         self.assertEqual(asyncio.run(listed(app_id=self.app.app_id)), ids([second, first]))
+        self.assertEqual(asyncio.run(listed(app_id=undeployed.app_id)), ids([other]))
         for tags, found in (({"run": "1"}, [other, first]), (odd, [first]), ({"run": "2"}, [second]), ({"run": "10"}, []), ({"other": ""}, [])):
             self.assertEqual(ids(skep.Sandbox.list(tags=tags)), ids(found), tags)
         named = "print(skep.Sandbox.from_name('Agents', 'one').exec('sh', '-c', 'echo $A $PWD').stdout.read())"

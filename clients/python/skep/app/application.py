@@ -219,6 +219,7 @@ class App:
         self._run: Run | None = None
         self._environment: str | None = None
         self._is_lookup = False
+        self._sandbox_app_id: str | None = None  # in the labels of its latest sandbox
         frame = sys._getframe(1)
         self._file: str = frame.f_globals.get("__file__") or ""
         if not frame.f_globals.get("__name__", "").startswith("skep."):
@@ -258,9 +259,9 @@ class App:
 
     @property
     def app_id(self) -> str | None:
-        """The application's name in the cluster, or None before it runs or is deployed."""
+        """The application's name in the cluster, or None before it is used there."""
         if self._names is None and not self._is_lookup:
-            return None
+            return self._sandbox_app_id  # With None, `Sandbox.list` would select every sandbox.
         return self._current_names().of()
 
     @property

@@ -169,7 +169,10 @@ class SandboxMaker:
         if name is not None and app is not None:
             cluster.check_environment("named sandbox", app._environment)
         names = place.Names(cluster.namespace(), app._title() if app else "skep")
-        return sandbox_labels.encode((app.app_id if app else None) or names.of(), name, tags)
+        app_id = (app.app_id if app else None) or names.of()
+        if app is not None:
+            app._sandbox_app_id = app_id
+        return sandbox_labels.encode(app_id, name, tags)
 
     @staticmethod
     def root(image: Image | None, saved: str | None) -> tuple[Image | None, str | None]:
