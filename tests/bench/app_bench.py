@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""How long the author of a Python application waits after an edit, and what `.remote()` costs beside a call of the plain client.
+"""How long the author of a Python application waits after an edit, and what `.remote()` and `.map()` cost beside the plain client.
 
     tests/bench/app_bench.py BUILD [--runs N] [--package NAME]
 
@@ -36,6 +36,15 @@ def calls(count: int):
         call("x" * 256)
         times.setdefault(name, []).append(time.perf_counter() - start)
     print(*(statistics.median(each[1:]) * 1e6 for each in times.values()))
+
+@app.local_entrypoint()
+def maps(rounds: int):
+    ways, times = {"app": echo.map, "plain": skep.Client().function("plain").map}, {}
+    for name, run in [*ways.items()] * (rounds + 1):
+        start = time.perf_counter()
+        assert sum(run(range(1, 10001))) == 50005000
+        times.setdefault(name, []).append(time.perf_counter() - start)
+    print(*(statistics.median(each[1:]) * 1e3 for each in times.values()))
 """
 
 
@@ -70,6 +79,8 @@ def main():
         program.write_text(PROGRAM % ("None", 0))
         for name, value in zip(("remote_us", "plain_call_us"), dev.skep("run", f"{program}::calls", "--count", 200 * options.runs).stdout.split()):
             benchlib.show(name, float(value), "us")
+        for name, value in zip(("map_10000_ms", "plain_map_10000_ms"), dev.skep("run", f"{program}::maps", "--rounds", min(options.runs, 3)).stdout.split()):
+            benchlib.show(name, float(value), "ms")
 
 
 if __name__ == "__main__":
