@@ -28,7 +28,7 @@ class EarlierCommandLines(unittest.TestCase):
             client().attach.assert_called_once_with(WHOLE_ID)
             with mock.patch.object(logs, "_lines", return_value=[]) as lines:
                 logs.run(parse.parse(["logs", WHOLE_ID, "--in", "b", "--times"]))
-            lines.assert_called_once_with(WHOLE_ID, {})
+            lines.assert_called_once_with(f"/invocations/{WHOLE_ID}/logs", {})
 
 
 class WaitForRevision(unittest.TestCase):

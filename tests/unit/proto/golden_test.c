@@ -54,6 +54,21 @@ static void snapshots_as_released(struct snapshot_inventory *inventory)
     }
 }
 
+static void instance_as_released(struct instance_report *report)
+{
+    report->fetch_bytes = 0; /* A zero adds no bytes. */
+    report->fetched_bytes = 0;
+    report->fetch_source = "";
+    report->turn = 0;
+    report->key = 0;
+    report->hold = 0;
+    report->ready_memory_bytes = 0;
+    report->notice = "";
+    report->probe = 0;
+    report->holder = (struct id128){0};
+    report->background = false;
+}
+
 static void message_is(enum message_type type, const char *hex)
 {
     struct arena a = {0};
@@ -62,16 +77,7 @@ static void message_is(enum message_type type, const char *hex)
     if (type == MESSAGE_NODE_REGISTER) {
         m.node_register.finished_count = 0; /* A list that is empty adds no bytes. */
         for (size_t i = 0; i < m.node_register.instances_count; i++) {
-            m.node_register.instances[i].fetch_bytes = 0; /* Nor does a zero. */
-            m.node_register.instances[i].fetched_bytes = 0;
-            m.node_register.instances[i].fetch_source = "";
-            m.node_register.instances[i].turn = 0;
-            m.node_register.instances[i].key = 0;
-            m.node_register.instances[i].hold = 0;
-            m.node_register.instances[i].ready_memory_bytes = 0;
-            m.node_register.instances[i].notice = "";
-            m.node_register.instances[i].probe = 0;
-            m.node_register.instances[i].holder = (struct id128){0};
+            instance_as_released(&m.node_register.instances[i]);
         }
         for (size_t i = 0; i < m.node_register.gpu_count; i++) {
             gpus_as_released(&m.node_register.gpu[i]);
@@ -141,7 +147,7 @@ static void message_is(enum message_type type, const char *hex)
         m.invoke.hold = (struct id128){0};
     }
     if (type == MESSAGE_RESULT) {
-        m.result.kind = m.result.hold_end = 0;
+        m.result.kind = m.result.hold_end = m.result.exit_code = 0;
         m.result.log = m.result.revision = bytes_of(NULL, 0);
         m.result.offset = m.result.upload_bytes = 0;
     }
@@ -363,6 +369,9 @@ static void commands_of_version_6_keep_their_bytes(void **state)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct arena a = {0};
         struct command c = value_command(&a, rows[i].type);
+        if (c.type == COMMAND_RELEASE) { /* Version 21 added it. */
+            c.command_release.forget = false;
+        }
         if (c.type == COMMAND_IMAGE_GC) { /* Version 20 added these. */
             c.command_image_gc.evict_bytes = 0;
             c.command_image_gc.evict_space = "";

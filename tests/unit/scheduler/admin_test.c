@@ -260,7 +260,8 @@ static void a_function_is_shown_with_its_spec(void **state)
         "packages_debian= packages_npm= packages_scripts= packages_models= packages_isolated=false "
         "layers= cpu_millis=100 cpu_limit_millis=100 memory_bytes=100 memory_limit_bytes=100");
     expect_records(w, "scale_max=10 concurrency=1 idle_ms=1000 idle_setting=1s warm=normal "
-                      "queue_max=2 scale_buffer=0 timeout_ms=10000 startup_timeout_ms=5000");
+                      "queue_max=2 scale_buffer=0 ignore_errors=false timeout_ms=10000 "
+                      "startup_timeout_ms=5000");
     user_query(w, 8, "function", "none");
     expect(w, "u1 records 8 NOT_FOUND rows=0 no function is named none\n");
 }

@@ -124,7 +124,7 @@ static void only_these_texts_of_commands_reach_a_record(void **state)
         "by",    "to",         "endpoint", "pool",       "space",        "scanner",
         "id",    "package",    "subject",  "strength",   "host",         "function",
         "saved", "saved_name", "saved_by", "saved_from", "subdirectory", "evict_space",
-        "lease", "revision"};
+        "lease", "revision",   "ports"};
     struct arena a = {0};
     struct catalog c = {.cluster_version = AUDIT_VERSION};
     (void)state;
