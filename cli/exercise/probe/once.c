@@ -3,6 +3,8 @@
  *
  * With HOLD_MS in the environment, an input that begins with "hold-" takes that long. Some durable
  * work is then running whenever a fault begins. */
+#include "cli/exercise/probe/probes.h"
+
 #include <skep_runner.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -32,7 +34,7 @@ static int once(struct skep_call *call)
     return code != 0 ? code : skep_write(call, text, (size_t)size);
 }
 
-int main(void)
+int probe_once_run(void)
 {
     const char *hold = getenv("HOLD_MS");
     hold_ms = hold == NULL ? 0 : strtoul(hold, NULL, 10);

@@ -1,6 +1,8 @@
 /* The web server of exercises. It answers one request on each connection: /events with an event
  * every 100 ms, /socket with a WebSocket that echoes, and any other path with status 204. Its only
  * client is cli/exercise/web_load.c. */
+#include "cli/exercise/probe/probes.h"
+
 #include "proto/probe.h"
 
 #include <pthread.h>
@@ -57,7 +59,7 @@ static void *serve(void *data)
     return NULL;
 }
 
-int main(void)
+int probe_serve_run(void)
 {
     const char *path = getenv("SKEP_SOCKET");
     struct sockaddr_un address = {.sun_family = AF_UNIX};
