@@ -38,7 +38,7 @@ def programs_of(page: str) -> list[str]:
     """Each line of a program has the number that it has in the page."""
     programs: list[list[str]] = []
     for block in BLOCK.finditer(page):
-        code = textwrap.dedent(block[2])
+        code = re.sub(r"(?m)^import modal$", "import skep as modal", textwrap.dedent(block[2]))  # as with --as-modal
         if not SELECTED.search(code):
             continue
         if re.search(r"(?m)^(import|from) skep\b", code):
