@@ -225,6 +225,8 @@ class OidcProviderTest(LoginCase):
         self.logs_in(env, account)
         self.assertTrue(self.cluster.rows("access", "can", "leaver", "function.call", "shop")[0]["allowed"])
         self.cluster.skep("user", "remove", "leaver", "--yes")
+        # The revocation closes the user's connections, also one that has just been opened.
+        self.assertIn(self.cluster.skep("call", "shop/echo", env=env, check=False).returncode, (DENIED, UNREACHABLE))
         self.fails(DENIED, "call", "shop/echo", env=env)
         self.assertFalse(self.cluster.rows("access", "can", "leaver", "function.call", "shop", check=False)[0]["allowed"])
         self.refused(account, "leaver")

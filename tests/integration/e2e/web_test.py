@@ -639,7 +639,7 @@ class WebTest(WebCase):
         bodies = {"spawns": {"items": [{}]}, "outcomes": {"ids": [NO_ID]}, "releases": {"ids": [NO_ID]}, "cpu": {}, "a.test": {}}
         for method, path, operation in self.api.operations():
             path = path.format(namespace="team", function="hello", node="n1", pool="cpu", vuln="CVE-2020-1", cache="kept",
-                               query="nodes", action="node.cordon", message="chunk_query",
+                               query="nodes", action="node.cordon", message="chunk_query", application="hello",
                                domain="a.test", invocation=NO_ID, instance="i" + NO_ID[1:])
             if path.endswith("/parts"):
                 path += "?upload=u&number=1" if method == "PUT" else "?upload=u"
