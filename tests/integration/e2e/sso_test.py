@@ -11,7 +11,7 @@ from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
 
 import browser
 import identity_providers
-from cluster import DENIED, DONE, UNREACHABLE, USAGE, ClusterCase, reserve_port, spawn, wait_for
+from cluster import DENIED, DONE, UNKNOWN, UNREACHABLE, USAGE, ClusterCase, reserve_port, spawn, wait_for
 from identity_providers import Glewlwyd, OidcProvider, Session
 
 
@@ -226,7 +226,7 @@ class OidcProviderTest(LoginCase):
         self.assertTrue(self.cluster.rows("access", "can", "leaver", "function.call", "shop")[0]["allowed"])
         self.cluster.skep("user", "remove", "leaver", "--yes")
         # The revocation closes the user's connections, also one that has just been opened.
-        self.assertIn(self.cluster.skep("call", "shop/echo", env=env, check=False).returncode, (DENIED, UNREACHABLE))
+        self.assertIn(self.cluster.skep("call", "shop/echo", env=env, check=False).returncode, (DENIED, UNKNOWN))
         self.fails(DENIED, "call", "shop/echo", env=env)
         self.assertFalse(self.cluster.rows("access", "can", "leaver", "function.call", "shop", check=False)[0]["allowed"])
         self.refused(account, "leaver")
