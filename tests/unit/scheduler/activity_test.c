@@ -484,6 +484,7 @@ static void a_namespace_with_large_series_loses_only_its_own_buckets(void **stat
     assert_int_equal(series_of(f, "quiet/f")->tiers[0].size, whole);
     buffer_close(&large);
     buffer_close(&saved);
+    (void)world_teardown((void **)&f);
 }
 
 int main(void)
