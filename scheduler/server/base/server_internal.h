@@ -81,6 +81,7 @@ struct session {
     struct version_range speaks;                /* the versions of its hello */
     char build[BUILD_VERSION_BYTES];            /* and its version of Skep */
     char address[CONFIG_ADDRESS_BYTES_MAX + 1]; /* that a scheduler or a forward has named */
+    uint64_t machine;                           /* as in its hello; 0: it is too old to say */
     int64_t renewed_until_s; /* the end of the certificate that was signed for it here */
     uint64_t told_index;     /* a scheduler: the last outside_index that it was told here */
     bool told_keys;

@@ -110,6 +110,7 @@ static void message_is(enum message_type type, const char *hex)
         m.hello.chunks = 0;
         m.hello.chunks_plain = 0;
         m.hello.chunks_old_key = 0;
+        m.hello.machine = 0;
     }
     if (type == MESSAGE_CALL) {
         m.call.caller_count = m.call.trace.size = 0;
