@@ -193,7 +193,8 @@ static void head_fill(struct http_head *head, const struct http_exchange *x,
     struct http_shared *shared = x->session->shared;
     const struct http_config *config = &shared->config;
     CHECK((answer->status >= 200 && answer->status <= 599) || x->tunnel);
-    CHECK(answer->headers_count + config->headers_count + x->request.strict_transport <=
+    const bool has_extra = x->request.extra.name != NULL && !has_control(x->request.extra.value);
+    CHECK(answer->headers_count + config->headers_count + x->request.strict_transport + has_extra <=
           HTTP_ANSWER_HEADERS_MAX);
     struct http_header *field = head->fields;
     *field++ = (struct http_header){"date", date_now(shared)};
@@ -210,6 +211,9 @@ static void head_fill(struct http_head *head, const struct http_exchange *x,
         if (!answer_has(answer, config->headers[i].name)) {
             *field++ = config->headers[i];
         }
+    }
+    if (has_extra) {
+        *field++ = x->request.extra;
     }
     if (x->request.strict_transport) {
         *field++ = (struct http_header){"strict-transport-security", "max-age=31536000"};

@@ -96,6 +96,7 @@ struct http_request {
     size_t body_bytes_max;    /* on_head may lower it for this request */
     uint64_t body_holder;     /* on_head may set it: a hash of whom the body's memory counts for */
     bool strict_transport;    /* on_head may set it: the answer tells browsers to use only HTTPS */
+    struct http_header extra; /* the owner may set it: one more header of the answer */
     void *data;               /* the owner's; NULL at first */
     const struct http_handler *handler; /* the owner's; NULL at first */
     const struct http_refusal *refusal; /* only in on_gone: the library refuses the body */

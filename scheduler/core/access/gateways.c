@@ -5,6 +5,7 @@
 #include "proto/routed.h"
 #include "proto/sandbox_link.h"
 #include "scheduler/core/access/gate.h"
+#include "scheduler/core/access/gateway_addresses.h"
 #include "scheduler/core/access/public_calls.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
@@ -19,7 +20,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-enum { WITHHELD_SHIFT = 48, RECORD_AGAIN_US = 5000000 };
+enum { WITHHELD_SHIFT = 48, RECORD_AGAIN_US = 5000000, TELL_AGAIN_US = 100000 };
 
 /* ---- Pages ---- */
 
@@ -135,13 +136,18 @@ static uint64_t list_index(const struct core *c, bool domains)
     return catalog_index(c, domains) + (withheld << WITHHELD_SHIFT);
 }
 
-static void page_send(struct core *c, uint64_t peer, uint64_t request, bool domains,
+static void page_send(struct core *c, struct gateway *g, uint64_t request, bool domains,
                       const char *after)
 {
+    const uint64_t peer = g->peer;
     struct arena a = {0};
     struct message m = {.type = MESSAGE_WEB_LIST,
                         .request = request,
                         .web_list = {.index = list_index(c, domains)}};
+    if (!domains) {
+        gateway_addresses_list(c, g->told);
+        m.web_list.gateways = g->told;
+    }
     if (status_is_ok(page_fill(c, domains, after, &a, &m.web_list))) {
         c->env.send(c->env.data, peer, &m);
     } else {
@@ -199,6 +205,19 @@ static const char *host_keep(struct arena *a, const char *text)
     return text_keep(a, text != NULL && text[strspn(text, allowed)] == '\0' ? text : "");
 }
 
+static void client_hosts_keep(struct gateway *g, const struct web_gateway *said)
+{
+    const size_t count = MIN(said->client_hosts_count, GATEWAY_HOSTS_MAX);
+    g->said.client_hosts = mem_must(arena_zalloc(&g->arena, count + 1, sizeof(struct text)));
+    g->said.client_hosts_count = 0;
+    for (size_t i = 0; i < count; i++) {
+        const char *host = host_keep(&g->arena, said->client_hosts[i].text);
+        if (host[0] != '\0') {
+            g->said.client_hosts[g->said.client_hosts_count++].text = host;
+        }
+    }
+}
+
 static void said_keep(struct gateway *g, const struct web_gateway *said)
 {
     arena_close(&g->arena);
@@ -212,6 +231,7 @@ static void said_keep(struct gateway *g, const struct web_gateway *said)
     g->said.blocked_why = text_keep(&g->arena, said->blocked_why == NULL ? "" : said->blocked_why);
     g->said.host = host_keep(&g->arena, said->host);
     g->said.uncertified = host_keep(&g->arena, said->uncertified);
+    client_hosts_keep(g, said);
     const size_t blocked = MIN(said->blocked_ports.size, PORT_RANGE_MAX * sizeof(uint16_t));
     const char *ports = blocked > 0 ? (const char *)said->blocked_ports.data : "";
     g->said.blocked_ports = bytes_of(mem_must(arena_text(&g->arena, ports, blocked)), blocked);
@@ -239,7 +259,7 @@ static void list_get(struct core *c, struct core_time now, const struct peer *p,
                               .index = get->index,
                               .until_us = now.mono_us + GATEWAY_WAIT_MS * UINT64_C(1000)};
     if (!waits) {
-        page_send(c, p->handle, m->request, get->domains, get->after);
+        page_send(c, g, m->request, get->domains, get->after);
     }
 }
 
@@ -272,12 +292,13 @@ static void wait_look(struct core *c, struct core_time now, struct gateway *g, b
     const uint64_t withheld = w->index >> WITHHELD_SHIFT;
     const bool changed = w->index - (withheld << WITHHELD_SHIFT) != catalog_index(c, domains) ||
                          (rollouts && withheld > 0 && w->index != list_index(c, domains));
-    const struct message unchanged = {.type = MESSAGE_WEB_LIST,
-                                      .request = w->request,
-                                      .web_list = {.index = w->index, .unchanged = true}};
+    const struct message unchanged = {
+        .type = MESSAGE_WEB_LIST,
+        .request = w->request,
+        .web_list = {.index = w->index, .unchanged = true, .gateways = domains ? "" : g->told}};
     if (w->request != 0 && changed) {
         w->request = 0;
-        page_send(c, g->peer, unchanged.request, domains, "");
+        page_send(c, g, unchanged.request, domains, "");
     } else if (w->request != 0 && now.mono_us >= w->until_us) {
         w->request = 0;
         c->env.send(c->env.data, g->peer, &unchanged);
@@ -342,8 +363,27 @@ static void domain_record(struct core *c, struct core_time now)
     }
 }
 
+/* Ends the waits of the gateways that have other addresses than the leader. */
+static void addresses_tell(struct core *c, struct core_time now)
+{
+    if (c->gateways == NULL || now.mono_us < c->gateways->tell_us) {
+        return;
+    }
+    c->gateways->tell_us = now.mono_us + TELL_AGAIN_US;
+    char addresses[GATEWAY_HEADER_BYTES] = "";
+    gateway_addresses_list(c, addresses);
+    for (struct gateway *g = c->gateways; g != NULL; g = g->next) {
+        struct gateway_wait *routes = &g->waits[0];
+        if (routes->request != 0 && strcmp(g->told, addresses) != 0) {
+            memcpy(g->told, addresses, sizeof addresses);
+            routes->until_us = now.mono_us;
+        }
+    }
+}
+
 void gateways_tick(struct core *c, struct core_time now)
 {
+    addresses_tell(c, now);
     waits_look(c, now, true);
     bits_give(c);
     if (catalog_cluster_version(&c->catalog) >= RESTORE_KINDS_VERSION) {

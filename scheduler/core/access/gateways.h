@@ -9,6 +9,7 @@
 #define SCHEDULER_CORE_ACCESS_GATEWAYS_H
 
 #include "common/arena.h"
+#include "proto/gateway_header.h"
 #include "scheduler/core/base/parts.h"
 
 enum {
@@ -30,17 +31,19 @@ struct gateway {
     uint32_t bit;            /* in function_route.gateways; 0: it does not route */
     struct web_gateway said; /* in arena */
     struct arena arena;
-    struct gateway_wait waits[2]; /* for the routes, and for the domains */
-    uint64_t record_us;           /* when its domain may be proposed again */
-    uint64_t admit_us;            /* the same for its membership */
-    uint64_t settled_us;          /* when its connection has lasted; 0: not set yet */
+    struct gateway_wait waits[2];    /* for the routes, and for the domains */
+    uint64_t record_us;              /* when its domain may be proposed again */
+    uint64_t admit_us;               /* the same for its membership */
+    uint64_t settled_us;             /* when its connection has lasted; 0: not set yet */
+    char told[GATEWAY_HEADER_BYTES]; /* the addresses that it was last sent */
+    uint64_t tell_us;                /* of the first gateway: when all are compared again */
     struct gateway *prev, *next;
 };
 
 /* Takes a web_list_get or a web_report. */
 void gateways_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m);
 /* Answers the requests whose list has changed, or whose wait is over, and records the domain of
- * a web.yaml for backups. */
+ * a web.yaml for backups. A change of the gateways' addresses ends the wait for the routes. */
 void gateways_tick(struct core *c, struct core_time now);
 /* Answers requests after a command, for changes of the catalog alone. */
 void gateways_applied(struct core *c, struct core_time now);

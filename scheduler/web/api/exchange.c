@@ -3,6 +3,7 @@
 #include "common/check.h"
 #include "common/mem.h"
 #include "common/units.h"
+#include "scheduler/web/proxy/endpoints.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -172,8 +173,21 @@ struct status exchange_member_put(struct params *p, enum param which, const stru
 
 /* ---- Answers ---- */
 
+/* The host is empty for a client of http.proxies, which must not learn to bypass its proxy. */
+void exchange_name_gateways(struct exchange *x)
+{
+    const struct endpoints *e = x->front->endpoints;
+    const bool is_direct = e != NULL && x->host[0] != '\0';
+    if (is_direct && !x->route->open && e->follower.gateways[0] != '\0') {
+        x->http->extra = (struct http_header){GATEWAY_HEADER, e->follower.gateways};
+    }
+}
+
 void exchange_respond(struct exchange *x, const struct http_answer *answer)
 {
+    if (answer->status < 300) {
+        exchange_name_gateways(x);
+    }
     http_respond(x->http, answer);
     exchange_free(x);
 }

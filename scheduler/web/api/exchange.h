@@ -77,6 +77,9 @@ struct status exchange_member_refuse(const struct json_in *member, const char *k
 NODISCARD struct status exchange_member_put(struct params *p, enum param which,
                                             const struct json_in *member, struct errmsg *msg);
 
+/* Adds the gateways' addresses to the response that follows at once. The leader must have accepted
+ * the token. exchange_respond calls it for a success. */
+void exchange_name_gateways(struct exchange *x);
 void exchange_respond(struct exchange *x, const struct http_answer *answer);
 /* Answers with x->json. */
 void exchange_json(struct exchange *x, const struct http_header *headers, size_t count);

@@ -74,6 +74,7 @@ static void head_write(struct exchange *x)
     }
     r->begun = true;
     x->http->handler = &handler;
+    exchange_name_gateways(x);
     http_stream_begin_paced(x->http, &answer);
 }
 

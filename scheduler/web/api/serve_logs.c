@@ -222,6 +222,9 @@ static void lines_add(struct exchange *x, struct log_place *s, const struct log_
 static void tail_begin(struct exchange *x)
 {
     struct tail *t = x->part;
+    if (!t->begun && t->answered && t->code == STATUS_OK) {
+        exchange_name_gateways(x);
+    }
     if (!t->begun && t->download) {
         struct name file = x->name;
         char value[sizeof file.text + 32];

@@ -47,6 +47,7 @@ static void begin(struct exchange *x)
     const struct http_header headers[] = {{"skep-invocation", invocation},
                                           {"x-accel-buffering", "no"}};
     s->begun = true;
+    exchange_name_gateways(x);
     http_stream_begin_paced(
         x->http, &(struct http_answer){.status = 200,
                                        .type = s->writer.format == ITEM_FORMAT_EVENTS

@@ -529,6 +529,49 @@ static void uncertified_find(const struct endpoints *e, char out[HOST_LIST_ENTRY
     }
 }
 
+/* A certificate may also have the hosts of functions, which must never get a client's token. */
+static void client_hosts_find(const struct endpoints *e, struct host_list *out)
+{
+    struct host_list all = {""};
+    signed_certificates_client_hosts(&e->signed_by_ca, &all);
+    const bool takes_other_names =
+        e->config->http_hosts_count == 0 && route_follower_is_ready(&e->follower);
+    const char *at = all.text;
+    for (char host[HOST_LIST_ENTRY_BYTES]; host_list_next(&at, host);) {
+        const bool is_address = strchr(host, ':') != NULL;
+        const bool of_function = is_default_host(e, host) ||
+                                 route_follower_knows(&e->follower, host) ||
+                                 web_host_is_within(host, e->follower.sandboxes_domain);
+        if (is_address || is_api_name(e, host) || (takes_other_names && !of_function)) {
+            host_list_add(out, host);
+        }
+    }
+}
+
+/* Returns whether the report has changed. In a list that is too long, the last host still
+ * counts. */
+static bool client_hosts_note(struct endpoints *e)
+{
+    struct host_list hosts = {""};
+    client_hosts_find(e, &hosts);
+    if (strcmp(hosts.text, e->client_list.text) == 0) {
+        return false;
+    }
+    e->client_list = hosts;
+    size_t count = 0;
+    const char *at = hosts.text;
+    for (char host[HOST_LIST_ENTRY_BYTES]; host_list_next(&at, host);) {
+        count += count < ENDPOINTS_CLIENT_HOSTS_MAX;
+        char *name = e->client_names[count - 1];
+        (void)snprintf(name, HOST_LIST_ENTRY_BYTES, strchr(host, ':') != NULL ? "[%.253s]" : "%s",
+                       host);
+        e->client_hosts[count - 1].text = name;
+    }
+    e->gateway.client_hosts = e->client_hosts;
+    e->gateway.client_hosts_count = count;
+    return true;
+}
+
 /* Returns whether the report has changed. */
 static bool hosts_note(struct endpoints *e)
 {
@@ -543,7 +586,7 @@ static bool hosts_note(struct endpoints *e)
     const bool changed = strcmp(host, e->url_host) != 0 || strcmp(uncertified, e->uncertified) != 0;
     memcpy(e->url_host, host, sizeof host);
     memcpy(e->uncertified, uncertified, sizeof uncertified);
-    return changed;
+    return client_hosts_note(e) || changed;
 }
 
 static void on_signed(void *data)

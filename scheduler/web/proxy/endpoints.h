@@ -23,6 +23,8 @@
 #include "scheduler/web/proxy/route_follower.h"
 #include "scheduler/web/proxy/signed_certificates.h"
 
+enum { ENDPOINTS_CLIENT_HOSTS_MAX = 32 };
+
 /* Set the first three members, and zero the rest. */
 struct endpoints {
     struct front *front;
@@ -38,6 +40,9 @@ struct endpoints {
     struct signed_certificates signed_by_ca;
     struct port_listeners ports;
     char url_host[HOST_LIST_ENTRY_BYTES], uncertified[HOST_LIST_ENTRY_BYTES]; /* for `gateway` */
+    struct host_list client_list; /* the next two hold it for `gateway`, as the hosts of URLs */
+    char client_names[ENDPOINTS_CLIENT_HOSTS_MAX][HOST_LIST_ENTRY_BYTES];
+    struct text client_hosts[ENDPOINTS_CLIENT_HOSTS_MAX];
     struct acme acme;
 };
 

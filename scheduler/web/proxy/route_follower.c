@@ -171,6 +171,9 @@ static void on_page(struct upstream_request *r, const struct message *m)
     if (m->type != MESSAGE_WEB_LIST) {
         return;
     }
+    if (!domains && m->web_list.gateways != NULL) {
+        (void)snprintf(f->gateways, sizeof f->gateways, "%s", m->web_list.gateways);
+    }
     if (m->web_list.unchanged) {
         page_ask(f, l, "");
         return;

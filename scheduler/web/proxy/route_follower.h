@@ -10,6 +10,7 @@
 
 #include "common/function/web_address.h"
 #include "common/http/certificate.h"
+#include "proto/gateway_header.h"
 #include "scheduler/state/values/sso_options.h"
 #include "scheduler/web/proxy/route_table.h"
 #include "scheduler/web/upstream/upstream.h"
@@ -34,6 +35,7 @@ struct route_follower {
     char functions_domain[WEB_HOST_BYTES_MAX + 1]; /* the cluster's setting; may be empty */
     char sandboxes_domain[WEB_HOST_BYTES_MAX + 1]; /* likewise */
     char login_url[SSO_TEXT_BYTES]; /* the dashboard's address; empty: browsers cannot log in */
+    char gateways[GATEWAY_HEADER_BYTES]; /* empty: the leader is older */
 };
 
 /* Starts the requests that are not under way: at first, and once a second after a failure. */

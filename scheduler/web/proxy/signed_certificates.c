@@ -80,6 +80,28 @@ void signed_certificates_url_host(const struct signed_certificates *s,
     }
 }
 
+void signed_certificates_client_hosts(const struct signed_certificates *s, struct host_list *out)
+{
+    char host[HOST_LIST_ENTRY_BYTES];
+    const char *first = s->addresses.text;
+    const bool loopback = host_kind_of(first) == HOST_LOOPBACK;
+    const char *at = loopback ? "" : s->terms.hosts.text;
+    out->text[0] = '\0';
+    while (host_list_next(&at, host)) {
+        if (host[0] != '*' && host_kind_of(host) != HOST_LOOPBACK) {
+            host_list_add(out, host);
+        }
+        if (host_list_has(s->addresses.text, host)) {
+            return;
+        }
+    }
+    if (host_list_next(&first, host)) {
+        host_list_add(out, host);
+    } else {
+        out->text[0] = '\0';
+    }
+}
+
 /* ---- Replacing ---- */
 
 static void certificate_drop(struct signed_certificate *c)

@@ -60,5 +60,8 @@ bool signed_certificates_have_main(const struct signed_certificates *s);
 /* Writes the gateway's best host for URLs; "" if none is known. */
 void signed_certificates_url_host(const struct signed_certificates *s,
                                   char out[HOST_LIST_ENTRY_BYTES]);
+/* Lists the hosts by which clients may reach a gateway: the certificate's first names, which come
+ * from an operator, and last this gateway's best IP address. Empty if that address is not known. */
+void signed_certificates_client_hosts(const struct signed_certificates *s, struct host_list *out);
 
 #endif
