@@ -26,6 +26,7 @@ from .. import _client as skep
 from .._caller import waiting
 from .._client import settings
 from .._client.connection import Deadline
+from .._client.session import common_headers
 from .._client.waiting import BLOCKING
 from . import api, console, invitation
 from .arguments import Arguments
@@ -57,7 +58,7 @@ class _UnverifiedClient(_Client):
     async def read_ca(self) -> bytes:
         connection = await self._reach(BLOCKING, Deadline(time.monotonic() + _CA_WAIT_S, 0.0))
         with connection.sock:
-            await connection.send(f"GET {self._base.removesuffix('/api/v1')}/ca.crt HTTP/1.1\r\n{self._headers}\r\n".encode())
+            await connection.send(f"GET {self._base.removesuffix('/api/v1')}/ca.crt HTTP/1.1\r\n{common_headers(connection)}\r\n".encode())
             _, status, headers = await connection.head()
             if status != 200 or not 0 < (size := int(headers.get("content-length", "0"))) <= _CA_BYTES_MAX:
                 raise ValueError(f"the answer (HTTP {status}) is not from skep-web")
@@ -232,6 +233,8 @@ def _with_provider(url: str, ca: str | None, args: Arguments) -> None:
     code = _provider_code(begun, not args.has("no-browser"), wait_s)
     made = api.request(client, "POST", "/logins/token", body={"code": code, "verifier": begun["verifier"]}, repeatable=False)
     _save({"url": url, "token": made["token"], "ca": ca or "", "personal": True})
+    with contextlib.suppress(skep.Error):  # The response names the gateways.
+        api.query(_Client(url, ca, made["token"]), "whoami")
     console.say(f"logged in as {made['user']} until {_date(made['until_ms'])}, at {url}")
 
 

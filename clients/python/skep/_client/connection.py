@@ -16,6 +16,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any, NamedTuple, TypeVar
 
 from .._caller.errors import Invalid, Unknown
+from .gateways import Gateway
 from .limits import (
     ANSWER_S,
     BODY_BYTES_MAX,
@@ -23,6 +24,7 @@ from .limits import (
     FIRST_WAIT_S,
     ITEMS_TYPE,
     PAYLOAD_BYTES_MAX,
+    QUIET_S,
     SHORT_WAIT_S,
     TIMER_S_MAX,
 )
@@ -92,10 +94,16 @@ class Connection:
     """
 
     def __init__(
-        self, sock: socket.socket, owner: object, waiter: Waiter, deadline: Deadline
+        self,
+        sock: socket.socket,
+        owner: object,
+        gateway: Gateway,
+        waiter: Waiter,
+        deadline: Deadline,
     ) -> None:
         self.sock = sock
         self.owner = owner
+        self.gateway = gateway
         self.waiter = waiter
         # The arguments of silence_s.
         self.limit = CONNECT_S
@@ -106,6 +114,8 @@ class Connection:
         self.idle_since: float | None = None  # None: it cannot be used again
         # runs once, if the answer has not begun after FIRST_WAIT_S
         self.when_late: LateCheck | None = None
+        # runs after each QUIET_S of silence, and raises OSError to end the wait
+        self.when_quiet: LateCheck | None = None
 
     def silence_s(self) -> float:
         return silence_s(self.limit, self.deadline, self.due)
@@ -117,6 +127,12 @@ class Connection:
             check, self.when_late = self.when_late, None
             await check(self.waiter)
         left = self.silence_s()
+        until = time.monotonic() + left
+        while self.when_quiet and left > QUIET_S:
+            if await self.waiter.ready(self.sock, write, QUIET_S):
+                return
+            await self.when_quiet(self.waiter)
+            left = max(0.0, until - time.monotonic())
         if not await self.waiter.ready(self.sock, write, left if left < TIMER_S_MAX else None):
             raise TimeoutError("no answer in time")
 

@@ -16,6 +16,7 @@ from .._caller.errors import Error, Invalid, Unreachable
 from .._caller.waiting import run
 from .connection import Deadline
 from .limits import GRACE_S, SHORT_WAIT_S
+from .session import common_headers
 from .waiting import BLOCKING, Waiter
 
 if TYPE_CHECKING:
@@ -45,11 +46,12 @@ class Forwarder:
 
     @staticmethod
     async def connect(client: Client, waiter: Waiter, label: str = "") -> socket.socket:
-        headers = client._headers + (f"Skep-Tunnel: {label}\r\n" if label else "")
+        tunnel = f"Skep-Tunnel: {label}\r\n" if label else ""
         with contextlib.ExitStack() as undo:
             try:
                 connection = await client._reach(waiter, Deadline(math.inf, GRACE_S))
                 undo.enter_context(connection.sock)
+                headers = common_headers(connection) + tunnel
                 await connection.send(
                     f"GET {client._base}/forward HTTP/1.1\r\n{headers}"
                     "Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n".encode()

@@ -7,6 +7,7 @@ ITEMS_TYPE = "application/skep-items"
 EXEC_DATA_BYTES = 512 << 10  # of a file or of input, in one request; proxies allow 1 MiB by default
 BODY_BYTES_MAX = 1 << 30  # of an answer
 CONNECT_S = 10.0
+QUIET_S = 4.0  # After this silence, a request checks whether its gateway is still there.
 ANSWER_S = 30.0  # beyond the time that a request asks the server to wait
 GRACE_S = 1.0  # the silence that ends a request once the caller's timeout has passed
 LONG_WAIT_S = 20.0

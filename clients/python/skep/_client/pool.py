@@ -107,6 +107,7 @@ class Pool:
             if ticket.connection is not None and ticket.connection.idle_since is None:
                 ticket.connection.sock.close()
             elif ticket.connection is not None:
+                ticket.connection.when_quiet = None  # It refers to the client.
                 self.idle[ticket.connection] = None
             self.connected(ticket)
 

@@ -17,7 +17,8 @@ from typing import Any
 from .._caller import errors
 from .._caller.errors import Error, Gone, Invalid, Timeout, Unknown, Unreachable
 from .connection import Answer, Connection, Deadline, silence_s
-from .limits import CONNECT_S, ITEMS_TYPE
+from .gateways import Gateway, Gateways, trusts_only_cluster_ca
+from .limits import ANSWER_S, CONNECT_S, ITEMS_TYPE, QUIET_S
 from .pool import Pool, Ticket, close_idle, lacks_descriptors, shared_pool
 from .request import Request, in_doubt, is_transient, refusal_of
 from .settings import Given, Proxy, Settings, find_settings, is_loopback, parse_address, parse_proxy
@@ -46,6 +47,11 @@ def _tls_context(settings: Settings) -> ssl.SSLContext:
     raise Invalid(f"{settings.ca_source}: {settings.ca}: {reason}")
 
 
+def common_headers(connection: Connection) -> str:
+    host = connection.gateway.authority
+    return f"Host: {host}\r\nUser-Agent: skep.py/{__version__}\r\nSkep-Parts: 1\r\n"
+
+
 def _last_error(request: Request, error: Error, doubt: bool) -> Error:
     """What to raise when a request is not tried again. doubt: an earlier answer was lost."""
     if not request.ids:
@@ -64,15 +70,16 @@ class Session:
         self._patience = patience
         self.url = settings.url
         address = "http://localhost" if settings.local else self.url
-        parts, self._host, self._port = parse_address(address)
+        parts, host, port = parse_address(address)
         self._tls = _tls_context(settings) if parts.scheme == "https" else None
-        self._proxy = parse_proxy(settings.proxy) if settings.proxy else None
-        if self._proxy and not self._tls:
+        proxy = parse_proxy(settings.proxy) if settings.proxy else None
+        if proxy and not self._tls:
             raise Invalid(f"proxy: {self.url} would show the token to the proxy: use https")
         self._base = parts.path.rstrip("/") + "/api/v1"
-        self._headers = (
-            f"Host: {parts.netloc}\r\nUser-Agent: skep.py/{__version__}\r\nSkep-Parts: 1\r\n"
-        )
+        self._gateways = Gateways(Gateway(host, port, host, parts.netloc, proxy))
+        if self._tls and not parts.path.strip("/"):  # Only a proxy has a prefix.
+            has_cluster_ca = bool(settings.ca) and trusts_only_cluster_ca(self._tls)
+            self._gateways.follow(self.url, has_cluster_ca, given.proxy is None)
         # marks this client's connections in the pool, which must not keep the client alive
         self._owner = object()
         self._reached_at = -math.inf  # when the server last answered
@@ -80,9 +87,14 @@ class Session:
         weakref.finalize(self, close_idle, self._owner)
 
     async def _dial(
-        self, waiter: Waiter, deadline: Deadline, proxy: Proxy | None, limit: float = CONNECT_S
+        self,
+        waiter: Waiter,
+        deadline: Deadline,
+        gateway: Gateway,
+        proxy: Proxy | None,
+        limit: float,
     ) -> Connection:
-        host, port = (proxy.host, proxy.port) if proxy else (self._host, self._port)
+        host, port = (proxy.host, proxy.port) if proxy else (gateway.host, gateway.port)
         failure = OSError("no address")
         addresses: Sequence[tuple[Any, ...]]
         if self._settings.local:
@@ -93,57 +105,123 @@ class Session:
             with contextlib.ExitStack() as undo:
                 try:
                     sock = socket.socket(family, kind, protocol)
-                    connection = Connection(sock, self._owner, waiter, deadline)
+                    connection = Connection(sock, self._owner, gateway, waiter, deadline)
                     undo.callback(lambda: connection.sock.close())
                     connection.limit = limit
                     await connection.connect(address)
                     if proxy:
-                        await connection.tunnel(proxy, self._host, self._port)
-                    connection.limit = CONNECT_S
+                        await connection.tunnel(proxy, gateway.host, gateway.port)
+                    connection.limit = self._gateways.connect_s
                     if self._tls:
-                        await connection.secure(self._tls, self._host)
+                        await connection.secure(self._tls, gateway.name)
                 except ssl.SSLCertVerificationError as error:
                     where = "--ca" if self._settings.ca_source == "--ca" else "SKEP_CA"
                     raise Invalid(
-                        f"{self.url}: its certificate is not trusted: {error.verify_message}; "
-                        f"set {where} to the CA certificate file"
+                        f"{self._url_of(gateway)}: its certificate is not trusted: "
+                        f"{error.verify_message}; set {where} to the CA certificate file"
                     ) from None
                 except OSError as error:
                     failure = error
                     continue
                 undo.pop_all()
+                connection.limit = CONNECT_S
                 return connection
         raise failure
 
-    async def _reach(self, waiter: Waiter, deadline: Deadline) -> Connection:
+    def _url_of(self, gateway: Gateway) -> str:
+        return self.url if gateway is self._gateways.given else f"https://{gateway.address}"
+
+    async def _reach_one(self, waiter: Waiter, deadline: Deadline, gateway: Gateway) -> Connection:
         """Connects through the proxy, if there is one.
 
         The environment's proxy is often on another machine, which has another loopback. A direct
         connection then replaces that proxy permanently.
         """
-        proxy = self._proxy
-        if not (proxy and self._given.proxy is None and is_loopback(self._host)):
-            return await self._dial(waiter, deadline, proxy)
+        proxy, limit = gateway.proxy, self._gateways.connect_s
+        if not (proxy and self._given.proxy is None and is_loopback(gateway.host)):
+            return await self._dial(waiter, deadline, gateway, proxy, limit)
         try:
-            return await self._dial(waiter, deadline, proxy, OPTIONAL_PROXY_S)
+            return await self._dial(waiter, deadline, gateway, proxy, OPTIONAL_PROXY_S)
         except (OSError, ValueError, Invalid) as error:
             if lacks_descriptors(error):
                 raise
             try:
-                connection = await self._dial(waiter, deadline, None)
+                connection = await self._dial(waiter, deadline, gateway, None, limit)
             except OSError as direct:
                 both = type(direct)(f"{error}; without the proxy: {direct}")
                 both.errno = direct.errno
                 raise both from None
-        self._proxy = None
+        gateway.proxy = None
         return connection
 
+    async def _reach(
+        self, waiter: Waiter, deadline: Deadline, avoided: Gateway | None = None
+    ) -> Connection:
+        """Connects to the first gateway that answers. If none does, raises the given URL's error."""
+        gateways = self._gateways
+        failures: dict[Gateway, Exception] = {}
+        for gateway in gateways.order:
+            began = time.monotonic()
+            if gateway is avoided:
+                continue
+            if failures and began >= deadline.until + deadline.grace:
+                break
+            try:
+                connection = await self._reach_one(waiter, deadline, gateway)
+            except (OSError, ValueError, Invalid) as error:
+                if lacks_descriptors(error):
+                    raise
+                failures[gateway] = error
+                gateways.note_failure(gateway)
+                continue
+            gateways.note_success(gateway, time.monotonic() - began)
+            return connection
+        if any(isinstance(error, TimeoutError) for error in failures.values()):
+            gateways.note_slowness()
+        gateways.load()  # Another process may know more.
+        raise failures.get(gateways.given) or TimeoutError("no answer in time")
+
+    async def _check(self, waiter: Waiter, deadline: Deadline, gateway: Gateway) -> None:
+        """Sets `lost_at` if the gateway's machine is silent, and another gateway answers."""
+        gateway.checked_at = time.monotonic()
+        try:
+            (await self._reach_one(waiter, deadline, gateway)).sock.close()
+            gateway.note_answer()
+            return
+        except (ConnectionRefusedError, Invalid):
+            return  # A gateway that stops still finishes its requests.
+        except (OSError, ValueError) as error:
+            if lacks_descriptors(error):
+                return
+        with contextlib.suppress(OSError, ValueError, Invalid):
+            (await self._reach(waiter, deadline, gateway)).sock.close()
+            gateway.lost_at = min(gateway.lost_at, time.monotonic())
+
+    async def _watch(self, gateway: Gateway, request: Request, waiter: Waiter) -> None:
+        """Ends a request whose gateway is lost. A machine that loses power closes no connection."""
+        is_check_due = time.monotonic() - gateway.checked_at >= QUIET_S
+        if self._gateways.has_several and is_check_due:
+            await self._check(waiter, request.deadline, gateway)
+        # Only the gateway's return can save a request that must not be repeated.
+        patience = 0.0 if request.repeatable else ANSWER_S
+        if time.monotonic() >= gateway.lost_at + patience:
+            raise TimeoutError("the gateway has gone silent")
+
+    def _may_reuse(self, connection: Connection, request: Request) -> bool:
+        """A request that must not be repeated avoids a gateway that may have been lost meanwhile."""
+        gateway = connection.gateway
+        if not connection.usable() or gateway is not self._gateways.order[0]:
+            return False
+        is_recent = time.monotonic() - gateway.answered_at < QUIET_S
+        return request.repeatable or is_recent or not self._gateways.has_several
+
     async def _connect(
-        self, waiter: Waiter, pool: Pool, ticket: Ticket, deadline: Deadline
+        self, waiter: Waiter, pool: Pool, ticket: Ticket, request: Request
     ) -> Connection | None:
         """None: the process is out of descriptors, and the request should queue again."""
+        deadline = request.deadline
         if ticket.connection is not None:
-            if ticket.connection.usable():
+            if self._may_reuse(ticket.connection, request):
                 return ticket.connection
             ticket.connection.sock.close()
             ticket.connection = None
@@ -158,8 +236,10 @@ class Session:
         except (OSError, ValueError) as error:
             if lacks_descriptors(error) and pool.shrink():
                 return None
-            route = f" through the proxy {self._proxy.name}" if self._proxy else ""
-            failure.args = (f"{self.url}{route}: {error}",)
+            proxy = self._gateways.given.proxy
+            route = f" through the proxy {proxy.name}" if proxy else ""
+            others = "; no other gateway answers either" if self._gateways.has_several else ""
+            failure.args = (f"{self.url}{route}: {error}{others}",)
             failure._unsent = not isinstance(error, (socket.gaierror, ValueError))
             failure._expired = (
                 isinstance(error, TimeoutError) and time.monotonic() >= deadline.until
@@ -179,21 +259,26 @@ class Session:
         authorization = f"Authorization: Bearer {token}\r\n" if token else ""
         head = (
             f"{request.method} {self._base}{request.path}{query} HTTP/1.1\r\n"
-            f"{self._headers}{authorization}{key}{accept}"
+            f"{common_headers(connection)}{authorization}{key}{accept}"
             f"{request.trace}Content-Length: {len(request.body)}\r\n\r\n"
         )
         connection.waiter = waiter
         connection.deadline = request.deadline
         connection.when_late = request.when_late
+        gateway = connection.gateway
+        if self._gateways.is_following:
+            connection.when_quiet = functools.partial(self._watch, gateway, request)
         try:
             answer = await connection.exchange(
                 head.encode(), request.body, request.waits, request.stream
             )
         except (OSError, ValueError) as error:
-            lost = Unknown(f"{self.url}: {error}")
+            lost = Unknown(f"{self._url_of(gateway)}: {error}")
             lost._expired = isinstance(error, TimeoutError) and time.monotonic() >= request.until
             raise lost from None
         self._reached_at = time.monotonic()
+        gateway.note_answer()
+        self._gateways.learn(answer.headers.get("skep-gateways", ""))
         try:
             if answer.status >= 300:
                 raise refusal_of(answer.fields("code"), request.not_found)
@@ -216,7 +301,7 @@ class Session:
                 request.delayed = True
                 await ticket.wait(request.queue_s())
             if ticket.state == "admitted":
-                connection = await self._connect(waiter, pool, ticket, request.deadline)
+                connection = await self._connect(waiter, pool, ticket, request)
                 if connection is None:
                     return None
                 answer = await self._exchange(waiter, connection, request.fitted(ticket), token)

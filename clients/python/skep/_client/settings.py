@@ -185,13 +185,15 @@ def _bypasses(entry: str, host: str, port: int) -> bool:
         return False
 
 
+def bypasses_proxy(host: str, port: int) -> bool:
+    no_proxy = os.environ.get("no_proxy") or os.environ.get("NO_PROXY") or ""
+    return any(_bypasses(entry, host, port) for entry in no_proxy.lower().replace(",", " ").split())
+
+
 def environment_proxy(url: str) -> str | None:
     parts, host, port = parse_address(url)
     proxy = (os.environ.get("https_proxy") or os.environ.get("HTTPS_PROXY") or "").strip()
-    if not proxy or parts.scheme != "https":
-        return None
-    no_proxy = os.environ.get("no_proxy") or os.environ.get("NO_PROXY") or ""
-    if any(_bypasses(entry, host, port) for entry in no_proxy.lower().replace(",", " ").split()):
+    if not proxy or parts.scheme != "https" or bypasses_proxy(host, port):
         return None
     try:
         parse_proxy(proxy)
