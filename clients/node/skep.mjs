@@ -8,8 +8,8 @@
 //     for await (const word of fn("chat").stream(prompt)) ...
 //     const box = await fn("tools").sandbox(), { stdout } = await box.run(["ls", "/"]);
 
-import { randomBytes } from "node:crypto";
-import { createWriteStream, existsSync, readFileSync } from "node:fs";
+import { createHash, randomBytes, X509Certificate } from "node:crypto";
+import { createWriteStream, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import http from "node:http";
 import net from "node:net";
 import { homedir } from "node:os";
@@ -47,6 +47,10 @@ const IDLE_CONNECTIONS_MAX = 64;
 const IDLE_MS = 30_000; // skep-web closes a connection after 75 s, many proxies after 60
 const CONNECT_MS = 10_000;
 const OPTIONAL_PROXY_MS = 2000; // for a tunnel to loopback, before a direct connection is tried
+const SHORT_CONNECT_MS = 2000; // for each step of a connection, if another gateway can be tried
+const QUIET_MS = 4000; // After this silence, a request checks whether its gateway is still there.
+const PREFERENCE_S = 3600; // Afterwards a new process tries the given URL first again.
+const GATEWAYS_MAX = 64;
 const ANSWER_MS = 30_000; // beyond the time that a request asks the server to wait
 const GRACE_MS = 1000; // the silence that ends a request once the caller's timeout has passed
 const CALL_GRACE_MS = GRACE_MS + 1500; // the same for a call: the leader waits up to 1.5 s for the instance before it reports a timeout
@@ -488,13 +492,15 @@ function parseUrl(text) {
   }
 }
 
+const isLoopback = (hostname) => /^(localhost|127(\.\d+){3}|\[::1\])$/.test(hostname);
+
 function addressOf(url) {
   const parts = parseUrl(url);
   if (!["https:", "http:"].includes(parts?.protocol) || /[?#@\s]/.test(url)) {
     throw new Invalid(`url: ${JSON.stringify(url)} is not an address such as https://HOST:PORT`);
   }
   const secure = parts.protocol === "https:";
-  const loopback = /^(localhost|127(\.\d+){3}|\[::1\])$/.test(parts.hostname);
+  const loopback = isLoopback(parts.hostname);
   if (!secure && !loopback) {
     throw new Invalid(`url: ${url} would send the token in the clear: http is allowed only for loopback`);
   }
@@ -515,13 +521,17 @@ function bypasses(entry, host, port) {
   return range.check(host, `ipv${family}`);
 }
 
+function bypassesProxy(host, port) {
+  const entries = (process.env.no_proxy || process.env.NO_PROXY || "").toLowerCase().match(/[^,\s]+/g) ?? [];
+  return entries.some((entry) => bypasses(entry, host, port));
+}
+
 let warnedOfProxy = false;
 
 function environmentProxy(url) {
   const { secure, host, port } = addressOf(url);
   const proxy = (process.env.https_proxy || process.env.HTTPS_PROXY || "").trim();
-  const entries = (process.env.no_proxy || process.env.NO_PROXY || "").toLowerCase().match(/[^,\s]+/g) ?? [];
-  if (!proxy || !secure || entries.some((entry) => bypasses(entry, host, port))) return undefined;
+  if (!proxy || !secure || bypassesProxy(host, port)) return undefined;
   if (parseProxy(proxy)) return proxy;
   if (!warnedOfProxy) process.emitWarning("HTTPS_PROXY is not an address such as http://HOST:PORT, so skep connects directly");
   warnedOfProxy = true;
@@ -537,10 +547,153 @@ function parseProxy(url) {
   return { name: parts.host, host: unbracketed(parts.hostname), port: Number(parts.port || 80), headers };
 }
 
-function secureContextOf({ ca, caSource }) {
+function trustOf({ ca, caSource }) {
   const text = ca && readText(ca, { name: `${caSource}: ${ca}`, fatal: false }); // Comments may have any encoding.
   if (ca && !/-----BEGIN [\w ]*CERTIFICATE-----/.test(text)) throw new Invalid(`${caSource}: ${ca}: the file has no certificate in PEM form`);
-  return tls.createSecureContext({ ca: text });
+  return { secureContext: tls.createSecureContext({ ca: text }), hasClusterCa: Boolean(ca) && hasOnlyClusterCas(text) };
+}
+
+function hasOnlyClusterCas(text) {
+  const isOfCluster = (pem) => new X509Certificate(pem).subject.split("\n").includes("CN=Skep cluster CA");
+  try {
+    return text.match(/-----BEGIN [\w ]*CERTIFICATE-----[^-]*-----END [\w ]*CERTIFICATE-----/g).every(isOfCluster);
+  } catch {
+    return false;
+  }
+}
+
+// ---- Gateways ----
+
+// `hostname` is as in a URL. Its certificate must cover `name`, and `authority` is for the header Host.
+class Gateway {
+  answeredAt = -Infinity;
+  checkedAt = -Infinity; // the same, or when the last check of it began
+  lostAt = Infinity; // since when it has been silent while another gateway answers
+
+  constructor(hostname, port, { url, name, authority, proxy }) {
+    Object.assign(this, { host: unbracketed(hostname), port, address: `${hostname}:${port}`, loopback: isLoopback(hostname), url, name, authority, proxy });
+  }
+
+  noteAnswer() {
+    this.answeredAt = this.checkedAt = now();
+    this.lostAt = Infinity;
+  }
+}
+
+// The gateways in the order in which they are tried: the given one alone, until `follow` is called. Each response names them in the header Skep-Gateways.
+// A file for each URL keeps them for later processes. The Python client and `skep` share these files.
+class Gateways {
+  #url;
+  #rules;
+  #header; // the last one
+  #preferred; // as in the file
+  #preferredUntil = 0; // Unix time in seconds
+  #shortMs = SHORT_CONNECT_MS;
+
+  constructor(given) {
+    this.given = this.#preferred = given;
+    this.order = [given];
+  }
+
+  // rules.hasClusterCa: without it, each gateway must have a certificate for the given name. rules.hasEnvironmentProxy: NO_PROXY applies.
+  follow(rules) {
+    [this.#url, this.#rules] = [bare(this.given.url), rules];
+    const saved = this.load(), preferred = this.order.find(({ address }) => address === saved.preferred);
+    if (!preferred || !Number.isInteger(saved.preferred_until) || saved.preferred_until < Date.now() / 1000) return;
+    [this.#preferred, this.#preferredUntil] = [preferred, saved.preferred_until];
+    this.order = [preferred, ...this.#without(preferred)];
+  }
+
+  get hasSeveral() {
+    return this.order.length > 1;
+  }
+
+  get connectMs() {
+    return this.hasSeveral ? this.#shortMs : CONNECT_MS;
+  }
+
+  learn(header) {
+    if (!this.#url || !header || header === this.#header) return;
+    this.#header = header;
+    const words = header.split(" "), before = this.order;
+    this.#take(words, words.includes("partial"));
+    if (this.order.length !== before.length || this.order.some((each, at) => each !== before[at])) this.#save();
+  }
+
+  // ms: how long the connection took.
+  noteSuccess(gateway, ms) {
+    gateway.noteAnswer();
+    this.#shortMs = Math.min(CONNECT_MS, Math.max(SHORT_CONNECT_MS, 2 * ms));
+    this.order = [gateway, ...this.#without(gateway)];
+    if (gateway === this.#preferred) return;
+    [this.#preferred, this.#preferredUntil] = [gateway, Math.floor(Date.now() / 1000) + PREFERENCE_S];
+    this.#save();
+  }
+
+  noteFailure(gateway) {
+    if (this.order.includes(gateway)) this.order = [...this.#without(gateway), gateway];
+  }
+
+  // No gateway has answered in time, which may be the fault of the client's network.
+  noteSlowness() {
+    this.#shortMs = Math.min(CONNECT_MS, 2 * this.#shortMs);
+  }
+
+  // Adds the file's gateways, and returns its fields. A damaged file counts as empty.
+  load() {
+    let saved;
+    try {
+      saved = this.#url && JSON.parse(readFileSync(this.#path(), "utf8"));
+    } catch {
+      return {};
+    }
+    if (typeof saved?.gateways !== "string" || saved.url !== this.#url) return {};
+    this.#take(saved.gateways.split(" "), true);
+    return saved;
+  }
+
+  #without(gateway) {
+    return this.order.filter((each) => each !== gateway);
+  }
+
+  #gatewayAt(address) {
+    const [, hostname, digits] = /^([a-z0-9._-]{1,253}|\[[0-9a-f:.]{2,45}\]):([1-9]\d{0,4})$/.exec(address) ?? [];
+    const { given } = this, port = Number(digits);
+    if (!hostname || port > 65535) return undefined;
+    if (isLoopback(hostname) && !given.loopback) return undefined; // It is the loopback of another machine.
+    const host = unbracketed(hostname), proxy = this.#rules.hasEnvironmentProxy && bypassesProxy(host, port) ? undefined : given.proxy;
+    const { name, authority } = this.#rules.hasClusterCa ? { name: host, authority: address } : given;
+    return new Gateway(hostname, port, { url: `https://${address}`, name, authority, proxy });
+  }
+
+  // Known gateways keep their order. The given gateway always stays.
+  #take(addresses, keepsOthers) {
+    const known = new Map(this.order.map((each) => [each.address, each]));
+    const listed = [...new Set(addresses)].map((address) => known.get(address) ?? this.#gatewayAt(address)).filter(Boolean);
+    if (listed.length === 0) return;
+    const wanted = [...new Set([this.given, ...listed, ...(keepsOthers ? this.order : [])])].slice(0, GATEWAYS_MAX);
+    this.order = [...new Set([...this.order, ...listed])].filter((each) => wanted.includes(each));
+  }
+
+  #path() {
+    return join(dirname(webFile()), "gateways", `${createHash("sha256").update(this.#url).digest("hex").slice(0, 16)}.json`);
+  }
+
+  // The list only lasts as long as the process if the directory is read-only.
+  #save() {
+    const gateways = this.#without(this.given).map(({ address }) => address).join(" ");
+    const text = `${JSON.stringify({ url: this.#url, gateways, preferred: this.#preferred.address, preferred_until: this.#preferredUntil })}\n`;
+    let temporary;
+    try {
+      const path = this.#path();
+      mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+      temporary = `${path}.${randomBytes(8).toString("hex")}.tmp`;
+      writeFileSync(temporary, text, { flag: "wx" });
+      renameSync(temporary, path);
+    } catch {
+      if (temporary && existsSync(temporary)) rmSync(temporary, { force: true });
+    }
+  }
 }
 
 // ---- HTTP/1.1 ----
@@ -566,7 +719,7 @@ class Watchdog {
   }
 
   #bark() {
-    this.fail(marked(new Error("no answer in time"), EXPIRED, now() >= this.until));
+    this.fail(marked(Object.assign(new Error("no answer in time"), { code: "ETIMEDOUT" }), EXPIRED, now() >= this.until));
   }
 
   stop() {
@@ -612,20 +765,32 @@ class Connection {
     }
   }
 
-  async open(request, proxy, limit = CONNECT_MS) {
-    const { url, address, secureContext, local } = this.link;
-    const { host, port } = proxy ?? address;
+  // Bytes in both directions.
+  get moved() {
+    return this.#socket.bytesRead + this.#socket.bytesWritten;
+  }
+
+  // Fails the request that is under way.
+  fail(error) {
+    this.#socket.destroy(error);
+  }
+
+  async open(request, gateway, proxy, limit = this.link.gateways.connectMs) {
+    const { gateways, secureContext, local } = this.link;
+    const { host, port } = proxy ?? gateway, { url, name } = gateway;
+    this.gateway = gateway;
     await this.#step(limit, request, (resolve, reject) => {
       this.#socket = net.connect(local ? { path: local } : { host, port, noDelay: true }, resolve).on("error", reject);
     });
     this.#socket.setKeepAlive(true, IDLE_MS); // a call may be silent for hours
-    if (proxy) await this.#tunnel(request, proxy, limit, `${address.parts.hostname}:${address.port}`);
+    if (proxy) await this.#tunnel(request, proxy, limit, gateway.address);
     if (!secureContext) return;
-    await this.#step(CONNECT_MS, request, (resolve, reject) => {
-      const options = { socket: this.#socket, secureContext, host: address.host, servername: net.isIP(address.host) ? "" : address.host };
-      this.#socket = tls.connect(options, resolve).on("error", (error) => {
+    await this.#step(gateways.connectMs, request, (resolve, reject) => {
+      const options = { socket: this.#socket, secureContext, host: name, servername: net.isIP(name) ? "" : name };
+      const socket = (this.#socket = tls.connect(options, resolve));
+      socket.on("error", (error) => {
         const untrusted = `${url}: its certificate is not trusted: ${error.message}; set SKEP_CA to the CA certificate file`;
-        reject(this.#socket.authorizationError ? new Invalid(untrusted) : error);
+        reject(socket.authorizationError ? new Invalid(untrusted) : error);
       });
     });
   }
@@ -647,7 +812,7 @@ class Connection {
 
   // Returns the socket, on which skep-web now takes visits to sandboxes.
   upgrade(request) {
-    const { url, address: { parts } } = this.link, headers = { host: parts.host, connection: "upgrade", upgrade: "websocket" };
+    const { url, address: { parts } } = this.link, headers = { host: this.gateway.authority, connection: "upgrade", upgrade: "websocket" };
     return this.#step(ANSWER_MS, request, (resolve, reject) => {
       const asked = http.request({ path: `${bare(parts.pathname)}/api/v1/forward`, headers, createConnection: () => this.#socket });
       asked.on("response", () => reject(new Invalid(`${url} forwards no port; a proxy in front of it must pass WebSockets`)));
@@ -888,31 +1053,98 @@ class Link {
     const found = settings(given);
     this.local = found.local;
     this.address = addressOf(found.local ? "http://localhost" : found.url);
-    this.secureContext = this.address.secure ? secureContextOf(found) : undefined;
-    this.proxy = found.proxy && parseProxy(found.proxy);
-    if (found.proxy && !this.proxy) throw new Invalid("proxy: not an address such as http://USER:PASSWORD@HOST:PORT");
-    if (this.proxy && !this.address.secure) throw new Invalid(`proxy: ${found.url} would show the token to the proxy: use https`);
+    const { parts, secure, host, port } = this.address, { secureContext, hasClusterCa } = secure ? trustOf(found) : {};
+    this.secureContext = secureContext;
+    const proxy = found.proxy && parseProxy(found.proxy);
+    if (found.proxy && !proxy) throw new Invalid("proxy: not an address such as http://USER:PASSWORD@HOST:PORT");
+    if (proxy && !secure) throw new Invalid(`proxy: ${found.url} would show the token to the proxy: use https`);
     this.url = found.url;
     this.patience = patience;
     this.#given = given;
     this.#token = found.token;
+    this.gateways = new Gateways(new Gateway(parts.hostname, port, { url: found.url, name: host, authority: parts.host, proxy }));
+    const hasPrefix = bare(parts.pathname) !== ""; // Only a proxy has one.
+    if (secure && !hasPrefix) this.gateways.follow({ hasClusterCa, hasEnvironmentProxy: (given.proxy ?? null) === null });
   }
 
   // The environment's proxy is often on another machine, where loopback is not ours. A direct connection then takes its place for good.
-  async #reach(connection, request) {
-    if (!(this.proxy && this.address.loopback && (this.#given.proxy ?? null) === null)) return connection.open(request, this.proxy);
+  async #reachOne(connection, request, gateway) {
+    if (!(gateway.proxy && gateway.loopback && (this.#given.proxy ?? null) === null)) return connection.open(request, gateway, gateway.proxy);
     try {
-      return await connection.open(request, this.proxy, OPTIONAL_PROXY_MS);
+      return await connection.open(request, gateway, gateway.proxy, OPTIONAL_PROXY_MS);
     } catch (error) {
       request.signal?.throwIfAborted();
       if (lacksDescriptors(error)) throw error;
-      await connection.open(request).catch((direct) => {
+      await connection.open(request, gateway).catch((direct) => {
         request.signal?.throwIfAborted();
         if (!(direct instanceof SkepError)) direct.message = `${error.message || error.code}; without the proxy: ${direct.message || direct.code}`;
         throw direct;
       });
-      this.proxy = undefined;
+      gateway.proxy = undefined;
     }
+  }
+
+  // Connects to the first gateway that answers. If none does, throws the given URL's error.
+  async #reach(connection, request, avoided) {
+    const { gateways } = this, failures = new Map();
+    for (const gateway of gateways.order.filter((each) => each !== avoided)) {
+      const began = now();
+      if (failures.size > 0 && began >= request.until + request.grace) break;
+      try {
+        await this.#reachOne(connection, request, gateway);
+        return gateways.noteSuccess(gateway, now() - began);
+      } catch (error) {
+        request.signal?.throwIfAborted();
+        if (lacksDescriptors(error)) throw error;
+        failures.set(gateway, error);
+        gateways.noteFailure(gateway);
+      }
+    }
+    if ([...failures.values()].some(({ code }) => code === "ETIMEDOUT")) gateways.noteSlowness();
+    gateways.load(); // Another process may know more.
+    throw failures.get(gateways.given) ?? marked(new Error("no answer in time"), EXPIRED);
+  }
+
+  // Sets `lostAt` if the gateway's machine is silent, and another gateway answers.
+  async #check(gateway, signal) {
+    const connection = new Connection(this), request = { until: Infinity, grace: GRACE_MS, signal };
+    gateway.checkedAt = now();
+    try {
+      await this.#reachOne(connection, request, gateway);
+      gateway.noteAnswer();
+    } catch (error) {
+      // A gateway that stops refuses connections, but still finishes its requests.
+      if (signal.aborted || error.code === "ECONNREFUSED" || error instanceof SkepError || lacksDescriptors(error)) return;
+      const hasMoved = await this.#reach(connection, request, gateway).then(() => true, () => false);
+      if (hasMoved) gateway.lostAt = Math.min(gateway.lostAt, now());
+    } finally {
+      connection.close();
+    }
+  }
+
+  // Fails a request whose gateway is lost: a machine that loses power closes no connection. Returns a function that ends the watch.
+  #watch(connection, request) {
+    const { gateway } = connection;
+    const patience = request.repeatable ? 0 : ANSWER_MS; // Only the gateway's return can save a request that must not be repeated.
+    let moved, check, isOver = false;
+    const timer = setInterval(async () => {
+      const before = moved;
+      moved = connection.moved;
+      if (moved !== before || !this.gateways.hasSeveral) return;
+      if (now() - gateway.checkedAt >= QUIET_MS) await this.#check(gateway, (check ??= new AbortController()).signal);
+      if (!isOver && now() >= gateway.lostAt + patience) connection.fail(new Error("the gateway has gone silent"));
+    }, QUIET_MS / 2);
+    return () => {
+      isOver = true;
+      clearInterval(timer);
+      check?.abort();
+    };
+  }
+
+  // A request that must not be repeated avoids a gateway that may have been lost meanwhile.
+  async #mayReuse(connection, request) {
+    if (!(await connection.usable()) || connection.gateway !== this.gateways.order[0]) return false;
+    return request.repeatable || !this.gateways.hasSeveral || now() - connection.gateway.answeredAt < QUIET_MS;
   }
 
   async forward() {
@@ -927,7 +1159,7 @@ class Link {
 
   // Returns false if the process is out of descriptors, and the request should queue again.
   async #connect(ticket, request) {
-    if (await ticket.connection?.usable()) return true;
+    if (ticket.connection && (await this.#mayReuse(ticket.connection, request))) return true;
     ticket.connection?.close();
     // Requests that queued behind a failed attempt share its failure, or each would wait for its own timeout in turn.
     if (this.#reachedAt < ticket.queuedAt && ticket.queuedAt < this.#failure.at) throw marked(new Unreachable(this.#failure.message), UNSENT);
@@ -938,7 +1170,8 @@ class Link {
       request.signal?.throwIfAborted();
       if (error instanceof SkepError) throw error;
       if (lacksDescriptors(error) && pool.shrink()) return false;
-      const message = `${this.url}${this.proxy ? ` through the proxy ${this.proxy.name}` : ""}: ${error.message || error.code}`;
+      const { proxy } = this.gateways.given, others = this.gateways.hasSeveral ? "; no other gateway answers either" : "";
+      const message = `${this.url}${proxy ? ` through the proxy ${proxy.name}` : ""}: ${error.message || error.code}${others}`;
       const unsent = error.syscall !== "getaddrinfo", expired = Boolean(error[EXPIRED]);
       if (unsent && !expired) this.#failure = { at: now(), message };
       throw marked(marked(new Unreachable(message), UNSENT, unsent), EXPIRED, expired);
@@ -949,19 +1182,25 @@ class Link {
 
   async #exchange(connection, request, token) {
     const query = String(new URLSearchParams(request.parameters));
-    const headers = { host: this.address.parts.host, "user-agent": `skep.mjs/${version}`, "skep-parts": "1" };
+    const { gateway } = connection;
+    const headers = { host: gateway.authority, "user-agent": `skep.mjs/${version}`, "skep-parts": "1" };
     if (token) headers.authorization = `Bearer ${token}`;
     Object.assign(headers, request.trace);
     if (request.key) headers["idempotency-key"] = Buffer.from(request.key).toString("latin1");
     if (request.stream) headers.accept = ITEMS_TYPE;
+    const endWatch = this.#watch(connection, request);
     let answer;
     try {
       answer = await connection.exchange(request, `${bare(this.address.parts.pathname)}/api/v1${request.path}${query && "?"}${query}`, headers);
     } catch (error) {
       request.signal?.throwIfAborted();
-      throw marked(new Unknown(`${this.url}: ${error.message || error.code}`), EXPIRED, Boolean(error[EXPIRED]));
+      throw marked(new Unknown(`${gateway.url}: ${error.message || error.code}`), EXPIRED, Boolean(error[EXPIRED]));
+    } finally {
+      endWatch();
     }
     this.#reachedAt = now();
+    gateway.noteAnswer();
+    this.gateways.learn(answer.headers["skep-gateways"]);
     try {
       if (answer.status >= 300) throw refusal(fieldsOf(answer, ["code"]), request.NotFound);
     } catch (error) {
