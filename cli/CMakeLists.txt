@@ -16,6 +16,7 @@ skep_library(skep_client
     client/gateway_failure.c
     client/health.c
     client/https.c
+    client/known_gateways.c
     client/message_hub.c
     client/port_forward.c
   LINK agent_runners_channel scheduler_backup skep_net skep_proto skep_pki skep_config skep_common PkgConfig::libuv PkgConfig::jansson)

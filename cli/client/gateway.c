@@ -1,5 +1,6 @@
 #include "cli/client/gateway.h"
 
+#include "cli/client/known_gateways.h"
 #include "common/check.h"
 #include "common/mem.h"
 #include "proto/codec.h"
@@ -20,6 +21,10 @@ enum {
     SILENT_TICKS = 4 * FRAMES_KEEPALIVE_MS / TICK_MS,
     /* Before the response begins, a slow line may still carry what the kernel has taken. */
     SILENT_TICKS_BEFORE = 60 * 1000 / TICK_MS,
+    QUIET_TICKS = (FRAMES_KEEPALIVE_MS + 1000) / TICK_MS, /* The gateway may be lost. */
+    /* Only the return of its gateway can save a request that must not be repeated. */
+    ABANDON_TICKS = 30 * 1000 / TICK_MS,
+    LAST_CONNECT_MS = 10 * 1000,
 };
 
 #define REQUEST_PROBE UINT64_MAX
@@ -36,6 +41,14 @@ struct batch {
     struct batch *prev, *next;
 };
 
+/* The probes that look for a gateway. They try each known gateway, and if the URL was only too
+ * slow, that once more with a longer timeout. */
+struct search {
+    size_t tried;
+    bool is_url_slow;
+    struct gateway_failure of_url;
+};
+
 struct gateway {
     uv_timer_t tick;
     uv_prepare_t turn;
@@ -46,6 +59,10 @@ struct gateway {
     bool ready, probing;
     unsigned pause_ticks, ticks_left; /* before the next probe */
     struct errmsg why;                /* it is down */
+    struct known_gateways known;
+    struct https_route route; /* of the gateway that last answered a probe */
+    struct search search;
+    unsigned probed_ticks; /* since the last probe began */
     uint32_t reads;
     struct name cluster;
 };
@@ -95,12 +112,48 @@ static void batch_end(struct gateway *g, struct batch *b, const struct gateway_f
     batch_free(g, b);
 }
 
+/* Takes a probe that got no response. Returns whether another gateway is left to try. */
+static bool search_goes_on(struct gateway *g, const struct batch *b,
+                           const struct gateway_failure *f)
+{
+    struct search *s = &g->search;
+    if (b->post.route.address[0] == '\0') {
+        s->of_url = *f;
+        s->is_url_slow = b->post.timed_out && s->tried < g->known.count;
+    }
+    s->tried++;
+    return s->tried < g->known.count || s->is_url_slow;
+}
+
+static void search_fail(struct gateway *g, struct batch *b, const struct gateway_failure *f)
+{
+    if (!search_goes_on(g, b, f)) {
+        struct gateway_failure all = g->search.of_url;
+        if (all.fate != GATEWAY_REFUSED) {
+            all.fate = GATEWAY_AGAIN;
+            all.code = status_fail(&all.why, STATUS_UNAVAILABLE,
+                                   "%s; no other gateway answers either", g->search.of_url.why.text)
+                           .code;
+        }
+        g->search = (struct search){.tried = 0};
+        down(g, &all);
+    } else if (g->ready) {
+        down(g, &(struct gateway_failure){
+                    .fate = GATEWAY_AGAIN, .code = STATUS_UNAVAILABLE, .why = f->why});
+    }
+    batch_free(g, b);
+}
+
 static void batch_fail(struct gateway *g, struct batch *b)
 {
     char type[HTTPS_ERROR_BYTES];
     (void)snprintf(type, sizeof type, "%s", https_post_header(&b->post, "content-type"));
     const struct gateway_failure f =
         gateway_failure_of(&b->post, type, https_post_header(&b->post, "location"));
+    if (b->probe && b->post.status == 0 && g->known.count > 1) {
+        search_fail(g, b, &f);
+        return;
+    }
     if (b->probe || f.fate != GATEWAY_REFUSED) {
         down(g, &f);
     }
@@ -175,9 +228,16 @@ static void frames_take(struct gateway *g, struct batch *b)
 static void head_take(struct gateway *g, struct batch *b)
 {
     b->framed = gateway_has_frames(b->post.status, https_post_header(&b->post, "content-type"));
+    if (b->probe) {
+        g->search = (struct search){.tried = 0};
+        g->route = b->post.route;
+        g->route.connect_ms = 0;
+        known_gateways_prefer(&g->known, &g->route);
+    }
     if (!b->framed) {
         return;
     }
+    known_gateways_learn(&g->known, https_post_header(&b->post, GATEWAY_HEADER));
     const unsigned long reads =
         strtoul(https_post_header(&b->post, FRAMES_VERSION_HEADER), NULL, 10);
     const char *cluster = https_post_header(&b->post, FRAMES_CLUSTER_HEADER);
@@ -222,6 +282,9 @@ static void batch_start(struct gateway *g, struct batch *b)
     char path[sizeof FRAMES_PATH + NAME_BYTES_MAX];
     (void)snprintf(path, sizeof path, FRAMES_PATH "%s", message_type_name(b->type));
     b->started = true;
+    if (!b->probe) {
+        b->post.route = g->route;
+    }
     https_post_start(g->https, &b->post, path);
 }
 
@@ -255,6 +318,10 @@ static void probe_start(struct gateway *g)
     (void)mem_must(status_is_ok(frame_put(&b->post.body, &m)) ? b : NULL);
     b->open[b->open_count++] = m.request;
     b->probe = g->probing = true;
+    b->post.route = g->search.tried < g->known.count
+                        ? known_gateways_route(&g->known, g->search.tried)
+                        : (struct https_route){.connect_ms = LAST_CONNECT_MS};
+    g->probed_ticks = 0;
     batch_start(g, b);
 }
 
@@ -293,13 +360,30 @@ static bool is_silent(struct batch *b)
                                  : !b->post.once && b->silent_ticks > SILENT_TICKS_BEFORE;
 }
 
+static void quiet_check(struct gateway *g, struct batch *b)
+{
+    if (b->probe || b->silent_ticks < QUIET_TICKS || !g->ready) {
+        return;
+    }
+    const bool has_moved = strcmp(b->post.route.address, g->route.address) != 0;
+    const bool may_repeat = !b->post.once || !b->post.sent;
+    if (has_moved && (may_repeat || b->silent_ticks > ABANDON_TICKS)) {
+        post_break(b, "the gateway has gone silent");
+    } else if (!has_moved && g->known.count > 1 && !g->probing && g->probed_ticks >= QUIET_TICKS) {
+        probe_start(g);
+    }
+}
+
 static void on_tick(uv_timer_t *tick)
 {
     struct gateway *g = tick->data;
     g->ticks_left -= g->ticks_left > 0;
+    g->probed_ticks += g->probed_ticks < QUIET_TICKS;
     for (struct batch *b = g->batches; b != NULL; b = b->next) {
         if (b->started && is_silent(b)) {
             post_break(b, "the connection has gone silent");
+        } else if (b->started) {
+            quiet_check(g, b);
         }
     }
     on_moved(g);
@@ -324,6 +408,7 @@ struct status gateway_open(struct gateway **out, uv_loop_t *loop, const struct h
     TRY(https_open(&https, loop, target, FRAMES_TYPE, msg));
     struct gateway *g = mem_must(mem_zalloc(1, sizeof *g));
     g->https = https;
+    known_gateways_load(&g->known, target);
     g->events = *events;
     https_on_moved(https, on_moved, g);
     CHECK(uv_timer_init(loop, &g->tick) == 0 && uv_prepare_init(loop, &g->turn) == 0);

@@ -37,6 +37,7 @@ struct watch {
 static void post_end(struct https_post *p, CURLcode code)
 {
     p->ended = true;
+    p->timed_out = code == CURLE_OPERATION_TIMEDOUT;
     p->failure = code == CURLE_OK                         ? HTTPS_NO_FAILURE
                  : code == CURLE_PEER_FAILED_VERIFICATION ? HTTPS_UNTRUSTED
                  : code == CURLE_URL_MALFORMAT || code == CURLE_SSL_CACERT_BADFILE ? HTTPS_UNUSABLE
@@ -184,13 +185,36 @@ void https_connection_configure(void *c, const char *ca)
     }
 }
 
+void *https_route_configure(void *c, const char *url, const char *path,
+                            const struct https_route *route)
+{
+    const bool is_other = route->address[0] != '\0';
+    struct buffer whole = {0};
+    struct curl_slist *connect_to = NULL;
+    const struct status s = is_other && route->has_own_name
+                                ? buffer_printf(&whole, "https://%s%s%c", route->address, path, 0)
+                                : buffer_printf(&whole, "%s%s%c", url, path, 0);
+    (void)mem_must(status_is_ok(s) ? &whole : NULL);
+    (void)curl_lib.easy_setopt(c, CURLOPT_URL, (const char *)whole.data);
+    buffer_close(&whole);
+    if (is_other && !route->has_own_name) {
+        char rule[sizeof route->address + 2];
+        (void)snprintf(rule, sizeof rule, "::%s", route->address);
+        connect_to = mem_must(curl_lib.slist_append(NULL, rule));
+        (void)curl_lib.easy_setopt(c, CURLOPT_CONNECT_TO, connect_to);
+    }
+    if (route->connect_ms != 0) {
+        (void)curl_lib.easy_setopt(c, CURLOPT_CONNECTTIMEOUT_MS, (long)route->connect_ms);
+        (void)curl_lib.easy_setopt(c, CURLOPT_FRESH_CONNECT, 1L);
+    }
+    return connect_to;
+}
+
 void https_post_start(struct https *h, struct https_post *p, const char *path)
 {
-    struct buffer url = {0};
     CURL *c = p->easy = mem_must(curl_lib.easy_init());
-    (void)mem_must(status_is_ok(buffer_printf(&url, "%s%s%c", h->url, path, 0)) ? &url : NULL);
     https_connection_configure(c, h->ca);
-    (void)curl_lib.easy_setopt(c, CURLOPT_URL, (const char *)url.data);
+    p->connect_to = https_route_configure(c, h->url, path, &p->route);
     (void)curl_lib.easy_setopt(c, CURLOPT_USERAGENT, "skep");
     (void)curl_lib.easy_setopt(c, CURLOPT_HTTPHEADER, h->headers);
     if (h->token[0] != '\0') {
@@ -203,7 +227,8 @@ void https_post_start(struct https *h, struct https_post *p, const char *path)
     (void)curl_lib.easy_setopt(c, CURLOPT_ERRORBUFFER, p->error);
     if (curl_lib.easy_setopt(c, CURLOPT_PREREQFUNCTION, on_connected) != CURLE_OK) {
         /* libcurl repeats a request by itself only on a connection that it has used before. */
-        (void)curl_lib.easy_setopt(c, CURLOPT_FRESH_CONNECT, (long)p->once);
+        (void)curl_lib.easy_setopt(c, CURLOPT_FRESH_CONNECT,
+                                   (long)(p->once || p->route.connect_ms != 0));
         (void)curl_lib.easy_setopt(c, CURLOPT_DEBUGFUNCTION, on_trace);
         (void)curl_lib.easy_setopt(c, CURLOPT_DEBUGDATA, (void *)p);
         (void)curl_lib.easy_setopt(c, CURLOPT_VERBOSE, 1L);
@@ -214,7 +239,6 @@ void https_post_start(struct https *h, struct https_post *p, const char *path)
     (void)curl_lib.easy_setopt(c, CURLOPT_WRITEFUNCTION, on_body);
     (void)curl_lib.easy_setopt(c, CURLOPT_WRITEDATA, (void *)p);
     (void)mem_must(curl_lib.multi_add_handle(h->multi, c) == CURLM_OK ? c : NULL);
-    buffer_close(&url);
 }
 
 const char *https_post_header(const struct https_post *p, const char *name)
@@ -242,7 +266,8 @@ void https_post_close(struct https *h, struct https_post *p)
     if (p->easy != NULL) {
         (void)curl_lib.multi_remove_handle(h->multi, p->easy);
         curl_lib.easy_cleanup(p->easy);
-        p->easy = NULL;
+        curl_lib.slist_free_all(p->connect_to);
+        p->easy = p->connect_to = NULL;
     }
     if (p->once && p->body.data != NULL) { /* It may hold a secret. */
         mem_wipe(p->body.data, p->body.size);

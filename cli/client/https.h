@@ -9,15 +9,24 @@
 #define CLI_CLIENT_HTTPS_H
 
 #include "common/buffer.h"
+#include "proto/gateway_header.h"
 
 #include <uv.h>
 
 enum { HTTPS_CONNECTIONS_MAX = 64, HTTPS_ERROR_BYTES = 256, HTTPS_GET_BYTES_MAX = 64 << 10 };
 
 struct https_target {
-    const char *url;   /* https://HOST[:PORT][/PREFIX] */
-    const char *token; /* "": none */
-    const char *ca;    /* a file; "": the system's CAs */
+    const char *url;       /* https://HOST[:PORT][/PREFIX] */
+    const char *token;     /* "": none */
+    const char *ca;        /* a file; "": the system's CAs */
+    const char *directory; /* of web.json, with a last slash, for known_gateways.h; may be NULL */
+};
+
+/* Which gateway a request goes to. All zeros means the target's URL. */
+struct https_route {
+    char address[GATEWAY_ADDRESS_BYTES]; /* HOST:PORT; empty: the URL's */
+    bool has_own_name;   /* its certificate must cover `address` instead of the URL's host */
+    unsigned connect_ms; /* not 0: a new connection is made, within this time */
 };
 
 enum https_failure {
@@ -32,16 +41,17 @@ struct https_post {
     /* Set by the owner. */
     struct buffer body;
     bool once; /* it must not reach a server twice */
+    struct https_route route;
 
     bool sent;              /* some of it may have reached a server */
     unsigned status;        /* 0: the response has not begun */
     struct buffer received; /* of the response's body; the owner consumes it */
     struct buffer head;     /* its lines, each with a NUL */
     uint64_t received_bytes;
-    bool ended;
+    bool ended, timed_out;
     enum https_failure failure;
     char error[HTTPS_ERROR_BYTES];
-    void *easy;
+    void *easy, *connect_to;
 };
 
 struct https;
@@ -57,6 +67,10 @@ void https_close(struct https *h);
 
 /* Gives another easy handle of libcurl the same rules for its connection. */
 void https_connection_configure(void *c, const char *ca);
+/* Then sets its URL, with `path` appended. Returns a list that must outlive the handle, for
+ * curl_lib.slist_free_all; may be NULL. */
+void *https_route_configure(void *c, const char *url, const char *path,
+                            const struct https_route *route);
 
 /* Replaces `out` with a small file that needs no token, and blocks meanwhile. ca is as in a target;
  * NULL verifies no certificate, so the caller must verify the file. DENIED: the certificate is not

@@ -1,5 +1,6 @@
 #include "cli/client/port_forward.h"
 
+#include "cli/client/known_gateways.h"
 #include "common/cleanup.h"
 #include "common/mem.h"
 #include "proto/sandbox_link.h"
@@ -24,6 +25,7 @@ struct flow {
 struct tunnel {
     const struct https_target *target;
     CURL *easy;
+    struct curl_slist *connect_to;
     int local, remote;
     struct flow up, down;
 };
@@ -43,11 +45,35 @@ static struct tunnel *tunnel_new(const struct https_target *target, int local)
 static void tunnel_free(struct tunnel *t)
 {
     curl_lib.easy_cleanup(t->easy);
+    curl_lib.slist_free_all(t->connect_to);
     if (t->local >= 0) {
         (void)close(t->local);
     }
     mem_free(t);
     tunnels--;
+}
+
+/* Connects to the first known gateway that answers. If none does, the error is the URL's. */
+static CURLcode tunnel_dial(struct tunnel *t, struct https_route *route)
+{
+    struct known_gateways known;
+    known_gateways_load(&known, t->target);
+    CURLcode of_url = CURLE_COULDNT_CONNECT;
+    for (size_t i = 0; i < known.count; i++) {
+        *route = known_gateways_route(&known, i);
+        curl_lib.easy_reset(t->easy);
+        curl_lib.slist_free_all(t->connect_to);
+        https_connection_configure(t->easy, t->target->ca);
+        t->connect_to = https_route_configure(t->easy, t->target->url, "", route);
+        (void)curl_lib.easy_setopt(t->easy, CURLOPT_CONNECT_ONLY, 1L);
+        const CURLcode code = curl_lib.easy_perform(t->easy);
+        if (code == CURLE_OK) {
+            known_gateways_prefer(&known, route);
+            return code;
+        }
+        of_url = route->address[0] == '\0' ? code : of_url;
+    }
+    return of_url;
 }
 
 /* skep-web sends nothing after its response's head until it gets a request. */
@@ -56,11 +82,10 @@ static struct status tunnel_connect(struct tunnel *t, struct errmsg *msg)
     const char *url = t->target->url, *host = url + strlen("https://");
     char head[HEAD_BYTES_MAX] = "";
     size_t count = 0;
-    https_connection_configure(t->easy, t->target->ca);
-    (void)curl_lib.easy_setopt(t->easy, CURLOPT_URL, url);
-    (void)curl_lib.easy_setopt(t->easy, CURLOPT_CONNECT_ONLY, 1L);
-    CURLcode code = curl_lib.easy_perform(t->easy);
+    struct https_route route = {.connect_ms = 0};
+    CURLcode code = tunnel_dial(t, &route);
     if (code == CURLE_OK) {
+        host = route.has_own_name && route.address[0] != '\0' ? route.address : host;
         (void)curl_lib.easy_getinfo(t->easy, CURLINFO_ACTIVESOCKET, &t->remote);
         (void)snprintf(t->up.data, sizeof t->up.data,
                        "GET %s" SANDBOX_FORWARD_PATH " HTTP/1.1\r\nHost: %.*s\r\n"

@@ -1,7 +1,7 @@
 #include "cli/commands/login_gateway.h"
 
 #include "cli/client/gateway_failure.h"
-#include "cli/client/https.h"
+#include "cli/client/known_gateways.h"
 #include "cli/common/gateway_settings.h"
 #include "cli/common/invitation.h"
 #include "cli/common/login_wait.h"
@@ -59,24 +59,48 @@ static struct status answer_take(struct https_post *p, json_t **out, struct errm
     return status_fail(msg, f.code, "%s", f.why.text);
 }
 
-static struct status post_run(uv_loop_t *loop, struct https *h, const char *path, const char *body,
-                              json_t **out, struct errmsg *msg)
+static void post_run(uv_loop_t *loop, struct https *h, const char *path, struct https_post *p)
 {
-    struct https_post p = {.once = true};
     bool late = false;
     uv_timer_t timer = {.data = &late};
-    TRY(buffer_append(&p.body, body, strlen(body)));
     CHECK(uv_timer_init(loop, &timer) == 0 &&
           uv_timer_start(&timer, on_deadline, ANSWER_MS, 0) == 0);
     https_on_moved(h, on_moved, NULL);
-    https_post_start(h, &p, path);
-    while (!p.ended && !late && p.received.size <= ANSWER_BYTES_MAX) {
+    https_post_start(h, p, path);
+    while (!p->ended && !late && p->received.size <= ANSWER_BYTES_MAX) {
         (void)uv_run(loop, UV_RUN_ONCE);
     }
-    const struct status s = answer_take(&p, out, msg);
-    https_post_close(h, &p);
     uv_close((uv_handle_t *)&timer, NULL);
     (void)uv_run(loop, UV_RUN_NOWAIT);
+}
+
+struct posting {
+    struct https_target target;
+    const char *path;
+    struct bytes body;
+};
+
+/* Tries the known gateways until one takes the request. If none does, the error is the URL's. */
+static struct status post_anywhere(uv_loop_t *loop, struct https *h, const struct posting *what,
+                                   json_t **out, struct errmsg *msg)
+{
+    struct known_gateways known;
+    known_gateways_load(&known, &what->target);
+    struct status s = status_of(STATUS_UNAVAILABLE);
+    bool sent = false;
+    for (size_t i = 0; i < known.count && !sent; i++) {
+        struct https_post p = {.once = true, .route = known_gateways_route(&known, i)};
+        TRY(buffer_append(&p.body, what->body.data, what->body.size));
+        post_run(loop, h, what->path, &p);
+        sent = p.sent;
+        if (sent || p.route.address[0] == '\0') {
+            s = answer_take(&p, out, msg);
+        }
+        if (sent) {
+            known_gateways_prefer(&known, &p.route);
+        }
+        https_post_close(h, &p);
+    }
     return s;
 }
 
@@ -88,10 +112,10 @@ static struct status post(const struct web_file *to, const char *path, const jso
     struct https *h = NULL;
     char *text = mem_must(json_dumps(body, JSON_COMPACT));
     CHECK(uv_loop_init(&loop) == 0);
-    struct status s =
-        https_open(&h, &loop, &(struct https_target){to->url, "", to->ca}, "application/json", msg);
+    const struct posting what = {gateway_target_of(to, ""), path, bytes_of(text, strlen(text))};
+    struct status s = https_open(&h, &loop, &what.target, "application/json", msg);
     if (status_is_ok(s)) {
-        s = post_run(&loop, h, path, text, out, msg);
+        s = post_anywhere(&loop, h, &what, out, msg);
         https_close(h);
     }
     (void)uv_run(&loop, UV_RUN_DEFAULT);
@@ -104,6 +128,23 @@ static const char *text_of(const json_t *object, const char *key)
 {
     const char *text = json_string_value(json_object_get(object, key));
     return text == NULL ? "" : text;
+}
+
+static struct status user_ask(const struct web_file *f, json_t *made, struct errmsg *msg)
+{
+    struct client *c = NULL;
+    struct arena a = {0};
+    struct records r = {.rows_count = 0};
+    const struct https_target target = gateway_target_of(f, f->token);
+    TRY(client_open_gateway(&c, &target, msg));
+    const struct status s = cli_records_ask(c, "whoami", "", &a, &r, msg);
+    if (status_is_ok(s) && r.rows_count == 1) {
+        (void)json_object_set_new(made, "user", json_string(record_value(&r.rows[0], "user")));
+        (void)json_object_set_new(made, "cluster", json_string(client_cluster(c)));
+    }
+    arena_close(&a);
+    client_close(c);
+    return s;
 }
 
 /* ---- The login ---- */
@@ -199,6 +240,9 @@ int login_gateway(struct cli *cli, const char *url)
     json_auto_t *made = NULL;
     struct status s = gateway_target_read(url, cli->options.ca, &f, &msg);
     s = status_is_ok(s) ? login_run(cli, &f, &made, &msg) : s;
+    if (status_is_ok(s)) { /* The response names the gateways. */
+        (void)user_ask(&f, made, &msg).code;
+    }
     mem_wipe(f.token, sizeof f.token);
     return status_is_ok(s) ? login_print(cli, &f, made) : cli_fail(s, msg.text);
 }
@@ -277,7 +321,8 @@ static struct status invitation_send(const struct invitation *v, const struct we
     struct digest hash;
     struct client *c = NULL;
     TRY(invitation_token(&v->secret, v->for_ms, token, &hash));
-    TRY(client_open_gateway(&c, &(struct https_target){f->url, token, f->ca}, msg));
+    const struct https_target target = gateway_target_of(f, token);
+    TRY(client_open_gateway(&c, &target, msg));
     digest_format(&v->secret, secret);
     (void)snprintf(for_ms, sizeof for_ms, "%" PRIu64, v->for_ms);
     struct pair args[] = {{"secret", secret, 0}, {"for_ms", for_ms, 0}, {"seed", seed, 0}};
@@ -293,22 +338,6 @@ static struct status invitation_send(const struct invitation *v, const struct we
                              "the invitation was used, has expired or was revoked; ask for a new "
                              "invitation")
                : s;
-}
-
-static struct status user_ask(const struct web_file *f, json_t *made, struct errmsg *msg)
-{
-    struct client *c = NULL;
-    struct arena a = {0};
-    struct records r = {.rows_count = 0};
-    TRY(client_open_gateway(&c, &(struct https_target){f->url, f->token, f->ca}, msg));
-    const struct status s = cli_records_ask(c, "whoami", "", &a, &r, msg);
-    if (status_is_ok(s) && r.rows_count == 1) {
-        (void)json_object_set_new(made, "user", json_string(record_value(&r.rows[0], "user")));
-        (void)json_object_set_new(made, "cluster", json_string(client_cluster(c)));
-    }
-    arena_close(&a);
-    client_close(c);
-    return s;
 }
 
 /* If the answer is lost, the new token shows whether the leader has accepted the invitation. */

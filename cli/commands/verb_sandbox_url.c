@@ -15,8 +15,8 @@
 static int gateway_forward(const char *link, uint16_t port)
 {
     struct errmsg msg = {.text = ""};
-    struct web_file f;
-    const struct https_target target = {f.url, "", f.ca};
+    struct web_file f = {.url = ""};
+    const struct https_target target = gateway_target_of(&f, "");
     int fd = -1;
     struct status s = gateway_settings_read(&f, &msg);
     s = status_is_ok(s) ? port_forward_open(&target, &port, &fd, &msg) : s;

@@ -207,6 +207,17 @@ struct status gateway_target_read(const char *url, const char *ca, struct web_fi
     return status_ok();
 }
 
+struct https_target gateway_target_of(const struct web_file *f, const char *token)
+{
+    static char directory[CONFIG_PATH_BYTES_MAX + 1];
+    struct https_target target = {.url = f->url, .token = token, .ca = f->ca};
+    if (status_is_ok(web_file_path(directory, NULL))) {
+        directory[strlen(directory) - strlen(WEB_FILE)] = '\0';
+        target.directory = directory;
+    }
+    return target;
+}
+
 bool gateway_has_login(void)
 {
     struct web_file f;

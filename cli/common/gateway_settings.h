@@ -10,6 +10,7 @@
 #ifndef CLI_COMMON_GATEWAY_SETTINGS_H
 #define CLI_COMMON_GATEWAY_SETTINGS_H
 
+#include "cli/client/https.h"
 #include "cli/common/api_token.h"
 #include "cli/common/cli.h"
 
@@ -24,6 +25,8 @@ NODISCARD struct status gateway_settings_read(struct web_file *out, struct errms
  * give them. */
 NODISCARD struct status gateway_target_read(const char *url, const char *ca, struct web_file *out,
                                             struct errmsg *msg);
+/* Borrows from `f` and `token`. */
+struct https_target gateway_target_of(const struct web_file *f, const char *token);
 /* Whether the token that commands use is that of a login. */
 bool gateway_has_login(void);
 /* Whether skep login and skep logout are about skep-web. Otherwise they are about a context, also

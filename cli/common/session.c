@@ -125,7 +125,8 @@ static struct client *gateway_connect(struct cli *cli, int *code)
     struct web_file f;
     struct status s = gateway_settings_read(&f, &msg);
     if (status_is_ok(s)) {
-        s = client_open_gateway(&client, &(struct https_target){f.url, f.token, f.ca}, &msg);
+        const struct https_target target = gateway_target_of(&f, f.token);
+        s = client_open_gateway(&client, &target, &msg);
     }
     mem_wipe(f.token, sizeof f.token);
     if (!status_is_ok(s)) {

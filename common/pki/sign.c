@@ -214,7 +214,7 @@ struct status ca_make(EVP_PKEY *key, const struct name *cluster, int64_t now_s, 
     TRY(cert_start(key, &serial, now_s, valid_s, &cert, msg));
     X509_NAME *subject = X509_get_subject_name(cert);
     bool ok = add_name(subject, NID_organizationName, cluster->text) &&
-              add_name(subject, NID_commonName, "Skep cluster CA") &&
+              add_name(subject, NID_commonName, SIGN_CA_NAME) &&
               X509_set_issuer_name(cert, subject) == 1 &&
               add_extension(cert, cert, NID_basic_constraints, "critical,CA:TRUE,pathlen:0") &&
               add_extension(cert, cert, NID_key_usage, "critical,keyCertSign,cRLSign") &&

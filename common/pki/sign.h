@@ -41,7 +41,8 @@ NODISCARD struct status signer_sign(const struct signer *s, EVP_PKEY *subject_ke
                                     const struct identity *id, const struct serial *serial,
                                     int64_t now_s, int64_t valid_s, X509 **out, struct errmsg *msg);
 
-#define SIGN_HTTPS_UNIT "https" /* in the subject, where an identity has its role */
+#define SIGN_CA_NAME "Skep cluster CA" /* Clients recognize a cluster's CA by it. */
+#define SIGN_HTTPS_UNIT "https"        /* in the subject, where an identity has its role */
 /* The same for a certificate of https.h. */
 NODISCARD struct status signer_sign_https(const struct signer *s, EVP_PKEY *subject_key,
                                           const struct https_terms *terms, X509 **out,

@@ -1,10 +1,12 @@
 /* skep with SKEP_URL: its settings, and what a failed post means. */
 #include "cli/client/gateway_failure.h"
+#include "cli/client/known_gateways.h"
 #include "cli/common/gateway_settings.h"
 #include "proto/frames.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -116,6 +118,69 @@ static void a_wrong_setting_is_named_and_never_quoted(void **state)
     }
 }
 
+static void order_is(const struct known_gateways *k, const char *expected)
+{
+    char text[256] = "";
+    for (size_t i = 0, used = 0; i < k->count; i++) {
+        used += (size_t)snprintf(text + used, sizeof text - used, " %s", k->order[i].text);
+    }
+    assert_string_equal(text + 1, expected);
+}
+
+static void only_a_complete_list_removes_gateways(void **state)
+{
+    static struct known_gateways k;
+    (void)state;
+    known_gateways_load(&k, &(struct https_target){.url = "https://a.test", .ca = ""});
+    known_gateways_learn(&k,
+                         "b:1 [fd00::2]:2 127.0.0.1:3 http://c:4 d:65536 e:5/x e@f:6 a.test:443");
+    order_is(&k, "a.test:443 b:1 [fd00::2]:2");
+    known_gateways_prefer(&k, &(struct https_route){.address = "[fd00::2]:2"});
+    known_gateways_learn(&k, "g:7 partial");
+    order_is(&k, "[fd00::2]:2 a.test:443 b:1 g:7");
+    known_gateways_learn(&k, "");
+    known_gateways_learn(&k, "g:7 b:1");
+    order_is(&k, "a.test:443 b:1 g:7");
+}
+
+static void a_saved_preference_expires(void **state)
+{
+    static const char text[] = "{\"url\": \"https://a:1\", \"gateways\": \"b:2\", "
+                               "\"preferred\": \"b:2\", \"preferred_until\": 100}";
+    static const struct {
+        const char *url;
+        int64_t now_s;
+        const char *order;
+    } cases[] = {{"https://a:1", 100, "b:2 a:1"},
+                 {"https://a:1", 101, "a:1 b:2"},
+                 {"https://c:1", 100, "c:1"}};
+    static struct known_gateways k;
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        known_gateways_load(&k, &(struct https_target){.url = cases[i].url, .ca = ""});
+        known_gateways_parse(&k, bytes_of(text, strlen(text)), cases[i].now_s);
+        order_is(&k, cases[i].order);
+    }
+}
+
+static void the_list_of_gateways_has_a_limit(void **state)
+{
+    static struct known_gateways k;
+    char header[GATEWAY_HEADER_BYTES] = "";
+    (void)state;
+    for (size_t port = 1, used = 0; port <= KNOWN_GATEWAYS_MAX; port++) {
+        used += (size_t)snprintf(header + used, sizeof header - used, "b:%zu ", port);
+    }
+    known_gateways_load(&k, &(struct https_target){.url = "https://a", .ca = ""});
+    known_gateways_learn(&k, header);
+    assert_int_equal(k.count, KNOWN_GATEWAYS_MAX);
+    assert_string_equal(k.order[0].text, "a:443");
+
+    known_gateways_load(&k, &(struct https_target){.url = "https://a/prefix", .ca = ""});
+    known_gateways_learn(&k, header);
+    assert_int_equal(k.count, 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -123,6 +188,9 @@ int main(void)
         cmocka_unit_test(a_broken_connection_loses_only_what_was_sent),
         cmocka_unit_test(pasted_settings_lose_their_white_space),
         cmocka_unit_test(a_wrong_setting_is_named_and_never_quoted),
+        cmocka_unit_test(only_a_complete_list_removes_gateways),
+        cmocka_unit_test(a_saved_preference_expires),
+        cmocka_unit_test(the_list_of_gateways_has_a_limit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
