@@ -42,7 +42,7 @@ list(APPEND themes functions selection departures)
 list(APPEND themes routes canary sessions)
 list(APPEND themes exercise host metrics pools remote cluster_file log_export)
 list(APPEND themes evidence replace_ca webhooks support)
-list(APPEND themes gateway routing vulns osv_scanner)
+list(APPEND themes gateway two_gateways routing vulns osv_scanner)
 list(APPEND themes sizes volumes shared_volumes network_volumes internet)
 # These mostly exercise Prometheus, Chromium, nginx, HAProxy and aws.
 if(NOT SKEP_SANITIZE)

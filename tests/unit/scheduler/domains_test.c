@@ -27,6 +27,7 @@ enum { GATEWAY = 7, PUBLIC = 8, OWNER = 9, DEVELOPER = 10 };
 /* What skep-web was sent. */
 static struct {
     void (*send)(void *data, uint64_t peer, const struct message *m);
+    char gateways[GATEWAY_HEADER_BYTES]; /* as sent to GATEWAY */
     char routes[512], last[WEB_HOST_BYTES_MAX + 1];
     uint64_t index;
     size_t lists, domains;
@@ -40,6 +41,9 @@ static void on_send(void *data, uint64_t peer, const struct message *m)
         return;
     }
     const struct web_list *l = &m->web_list;
+    if (peer == GATEWAY && l->gateways != NULL) {
+        (void)snprintf(got.gateways, sizeof got.gateways, "%s", l->gateways);
+    }
     got.lists++;
     got.index = l->index;
     got.more = l->more;
@@ -397,6 +401,44 @@ static void a_renewal_and_a_removal_are_recorded_with_the_namespace(void **state
     }
 }
 
+/* Waits for a change of the routes, as a gateway with that address. */
+static void report(struct world *w, uint64_t peer, const char *address)
+{
+    struct text hosts[] = {{"api.test"}, {"bad name"}, {address}};
+    struct web_gateway said = {.domain = "",
+                               .port = 8443,
+                               .certificate = "",
+                               .client_hosts = hosts,
+                               .client_hosts_count = 3};
+    const struct message m = {.type = MESSAGE_WEB_LIST_GET,
+                              .request = 9,
+                              .web_list_get = {.index = got.index, .after = "", .gateway = &said}};
+    core_receive(w->core, w->now, peer, &m);
+}
+
+static void a_gateway_learns_the_addresses_of_the_others(void **state)
+{
+    enum { SECOND = 11, LATER_US = 1000000 };
+    struct world *w = *state;
+    report(w, GATEWAY, "10.0.0.1");
+    assert_string_equal(got.gateways, "10.0.0.1:8443 api.test:8443");
+
+    report(w, GATEWAY, "10.0.0.1");
+    core_peer_open(w->core, w->now, SECOND, &(struct identity){.role = ROLE_WEB, .name = {"w2"}});
+    report(w, SECOND, "[fd00::2]");
+    gateways_tick(w->core, w->now);
+    assert_string_equal(got.gateways, "10.0.0.1:8443 [fd00::2]:8443 api.test:8443");
+
+    report(w, GATEWAY, "10.0.0.1");
+    assert_int_equal(
+        apply(w, (struct command){.type = COMMAND_GATEWAY, .command_gateway.name = "w2"}),
+        STATUS_OK);
+    gateways_forget(w->core, SECOND);
+    w->now.mono_us += LATER_US;
+    gateways_tick(w->core, w->now);
+    assert_string_equal(got.gateways, "10.0.0.1:8443 api.test:8443 partial");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 
 int main(void)
@@ -407,6 +449,7 @@ int main(void)
         TEST(a_name_of_the_api_is_no_domain),
         TEST(an_owner_cannot_replace_the_certificate_of_default_hosts),
         TEST(a_former_leader_sends_gateways_away),
+        TEST(a_gateway_learns_the_addresses_of_the_others),
         TEST(all_domains_arrive_in_pages_up_to_the_limit),
         TEST(the_domain_of_a_web_yaml_becomes_the_setting_by_a_restore),
         TEST(domains_survive_a_snapshot_and_a_restore),
