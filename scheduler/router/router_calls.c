@@ -467,6 +467,7 @@ static void refusal_take(struct router *r, struct router_time now, struct router
         c->permit->index = 0; /* The agent knows of a change of rights. */
     } else if (p != NULL) {
         p->refused_us = now.mono_us + (result->code == STATUS_LIMIT ? FULL_US : AVOIDED_US);
+        p->closed_us = result->code == STATUS_LIMIT ? 0 : p->refused_us;
     }
     link_leave(r, c);
     c->refusals += !c->assigned ? 0 : result->code == STATUS_LIMIT ? 1 : REFUSAL_WEIGHT;

@@ -23,6 +23,7 @@ struct router_place {
     struct route_instance said;
     uint32_t load;       /* this router's calls in its slots */
     uint64_t refused_us; /* it gets no try until then */
+    uint64_t closed_us;  /* the same, after a refusal that was not for lack of a slot */
     uint64_t failed_us;  /* the same, while there is a leader to ask */
 };
 
@@ -187,6 +188,9 @@ void router_stream_free(struct router_call *c);
 /* router_links.c */
 /* The link that takes calls for that place; NULL: there is none. */
 struct router_link *router_link_for(const struct router *r, const struct route_instance *place);
+/* Whether the place's agent has been heard within SILENCE_LONG_MS, so that it may return. */
+bool router_link_may_return(const struct router *r, struct router_time now,
+                            const struct route_instance *place);
 void router_links_tick(struct router *r, struct router_time now);
 void router_links_free(struct router *r);
 

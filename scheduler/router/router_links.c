@@ -38,6 +38,26 @@ struct router_link *router_link_for(const struct router *r, const struct route_i
     return l != NULL && !l->stopping && !l->silent ? l : NULL;
 }
 
+static bool is_lost(struct router_time now, const struct router_link *l)
+{
+    return now.mono_us - l->heard_us >= SILENCE_LONG_MS * MS_US;
+}
+
+bool router_link_may_return(const struct router *r, struct router_time now,
+                            const struct route_instance *place)
+{
+    const struct router_link *open = boot_find(r, place->boot);
+    if (open != NULL) {
+        return !is_lost(now, open);
+    }
+    for (const struct router_link *l = r->gone; l != NULL; l = l->next) {
+        if (l->boot == place->boot && !is_lost(now, l)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* A certificate and its renewals begin with the same digits. */
 static bool is_same_node(const struct router_link *a, const struct router_link *b)
 {
@@ -264,7 +284,7 @@ void router_links_tick(struct router *r, struct router_time now)
         while (l->calls != NULL && now.mono_us >= l->gone_until_us) {
             router_call_lose(r, now, l->calls);
         }
-        if (l->calls == NULL) {
+        if (l->calls == NULL && is_lost(now, l)) { /* Until then, sessions wait for it. */
             DL_DELETE(r->gone, l);
             mem_free(l);
         }

@@ -188,32 +188,50 @@ static bool takes_try(const struct router *r, struct router_time now,
 }
 
 /* Only the leader knows where a session without a cookie is, and whether an unlisted instance still
- * serves its sessions. If no leader returns soon, the leader's rule for new sessions applies. */
-static struct router_place *session_place(const struct router *r, struct router_time now,
-                                          struct router_function *f, const struct call *call)
+ * serves its sessions. If no leader returns soon, the router decides. */
+static bool places_sessions(const struct router *r, struct router_time now,
+                            const struct router_function *f)
 {
-    struct router_place *p = router_place_find(f, call->instance);
-    const bool guesses =
-        p == NULL && (router_has_leader(r, now) ? router_function_is_leaderless(r, now, f)
-                                                : now.mono_us - r->heard_us >= SESSION_WAIT_US);
-    for (struct router_place *k = f->places; guesses && k < f->places + f->places_count; k++) {
-        if (router_link_for(r, &k->said) != NULL &&
-            (p == NULL || session_score(call->session, k->said.instance) >
-                              session_score(call->session, p->said.instance))) {
-            p = k;
+    if (router_has_leader(r, now)) {
+        return router_function_is_leaderless(r, now, f);
+    }
+    return now.mono_us - r->heard_us >= SESSION_WAIT_US;
+}
+
+/* Whether the instance has ended, or its node is lost. A leader would take it off the route. */
+static bool has_left(const struct router *r, struct router_time now, const struct router_place *p)
+{
+    if (router_has_leader(r, now)) {
+        return false;
+    }
+    if (router_link_for(r, &p->said) != NULL) {
+        return now.mono_us < p->closed_us;
+    }
+    return p->said.key == 0 || !router_link_may_return(r, now, &p->said);
+}
+
+/* The leader's rule for a new session. */
+static struct router_place *session_place(const struct router *r, struct router_time now,
+                                          struct router_function *f, uint64_t session)
+{
+    struct router_place *best = NULL;
+    for (struct router_place *p = f->places; p < f->places + f->places_count; p++) {
+        if (router_link_for(r, &p->said) == NULL || has_left(r, now, p)) {
+            continue;
+        }
+        if (best == NULL || session_score(session, p->said.instance) >
+                                session_score(session, best->said.instance)) {
+            best = p;
         }
     }
-    return p != NULL && takes_try(r, now, f, p) ? p : NULL;
+    return best;
 }
 
 /* Load is spread over the instances that stay in any case. Beyond those it is packed, so that a
  * surplus becomes idle. Without a leader nothing stops, so all count as staying. */
-struct router_place *router_place_choose(const struct router *r, struct router_time now,
-                                         struct router_function *f, const struct call *call)
+static struct router_place *any_place(const struct router *r, struct router_time now,
+                                      struct router_function *f)
 {
-    if (f->affinity && (call->session != 0 || !id_is_zero(call->instance))) {
-        return session_place(r, now, f, call);
-    }
     const bool spreads = router_function_is_leaderless(r, now, f);
     struct router_place *best = NULL;
     for (size_t k = 1; k <= f->places_count && (best == NULL || best->load > 0); k++) {
@@ -228,4 +246,20 @@ struct router_place *router_place_choose(const struct router *r, struct router_t
         best = takes_try(r, now, f, &f->places[k]) ? &f->places[k] : NULL;
     }
     return best;
+}
+
+struct router_place *router_place_choose(const struct router *r, struct router_time now,
+                                         struct router_function *f, const struct call *call)
+{
+    if (!f->affinity || (call->session == 0 && id_is_zero(call->instance))) {
+        return any_place(r, now, f);
+    }
+    struct router_place *p = router_place_find(f, call->instance);
+    if ((p == NULL || has_left(r, now, p)) && places_sessions(r, now, f)) {
+        if (call->session == 0) {
+            return any_place(r, now, f); /* A browser opens a page, and gets a new cookie. */
+        }
+        p = session_place(r, now, f, call->session);
+    }
+    return p != NULL && takes_try(r, now, f, p) ? p : NULL;
 }

@@ -4,6 +4,8 @@
 import concurrent.futures
 import contextlib
 import http.client
+import os
+import signal
 import subprocess
 import time
 import unittest
@@ -105,6 +107,28 @@ class WithoutTheLeader(Case):
                 self.await_state(state)
                 for _ in range(3):
                     clients.progress()
+
+
+class WithoutAnyScheduler(Case):
+    AGENTS = 3
+
+    def test_sessions_leave_a_dead_node_and_a_frozen_node(self):
+        cluster = self.cluster
+        cluster.deploy_python("sessions", WHERE, web="{login: none, as: asgi, affinity: true}", resources="{cpu: 200m}", scaling="{min: 3, max: 3}",
+                              placement="{spread: node}")
+        self.await_instances("sessions", "n1", "n2", "n3")
+        site = cluster.site("sessions").wait_routed()
+        instances = {row["node"]: row["instance"] for row in cluster.ps("sessions")}
+        name = site.request("GET", "/").getheader("Set-Cookie").partition("=")[0]
+        cookies = {node: f"{name}={instance}" for node, instance in instances.items()}
+        for cookie in cookies.values():
+            await_routing(cluster, site, Cookie=cookie)
+        cluster.kill("s1")
+        cluster.kill("n1")
+        os.kill(cluster.pid("n2"), signal.SIGSTOP)
+        for node in ("n1", "n2"):
+            wait_for(lambda: site.request("GET", "/", Cookie=cookies[node]).body == instances["n3"].encode(), f"the session of {node} moves",
+                     LOST_SECONDS)
 
 
 if __name__ == "__main__":

@@ -1,8 +1,11 @@
 """Web functions that are never idle: connections, affinity, and what a deploy does to both."""
 
 import contextlib
+import os
+import signal
 
 from cluster import ClusterCase, wait_for
+from continuity import await_routing
 from web_apps import CLOSE, Site, WebSocket
 
 APP = """
@@ -86,3 +89,24 @@ class Sessions(ClusterCase):
         self.assertEqual(site.request("GET", "/hang").status, 504)
         site.wait_routed()
         self.assertIn(b"is replaced: its responses keep timing out without a byte of body", self.cluster.skep("why", "hangs").stdout)
+
+
+class WithoutALeader(ClusterCase):
+    def test_a_session_leaves_its_dead_instance(self) -> None:
+        cluster = self.cluster
+        cluster.deploy_python("ui", APP.format(revision="a"), web="{login: none, affinity: yes}", resources="{cpu: 100m}", scaling="{min: 2}")
+        site = Site(cluster, "ui").wait_routed()
+        wait_for(lambda: [row["state"] for row in cluster.ps("ui")] == ["ready"] * 2, "two instances")
+        first = site.request("GET", "/")
+        cookie = first.headers["set-cookie"].split(";")[0]
+        await_routing(cluster, site, Cookie=cookie)
+        (own,) = [row for row in cluster.ps("ui") if row["instance"].encode() in first.body]
+        cluster.kill("s1")
+        self.addCleanup(cluster.restart, "s1")
+        os.kill(cluster.cell_pid(own["node"], own["instance"]), signal.SIGKILL)
+        wait_for(lambda: site.request("GET", "/", Cookie=cookie).status == 200, "another instance has the session")
+        moved = site.request("GET", "/", Cookie=cookie)
+        self.assertNotEqual(moved.body, first.body)
+        with WebSocket(site, moved.headers["set-cookie"].split(";")[0]) as socket:
+            self.assertEqual(who_has(socket), moved.body)
+        self.assertEqual(site.request("GET", "/").body, moved.body, "a client without cookies")

@@ -8,6 +8,7 @@
 
 #include "common/mem.h"
 #include "common/runner/item_kind.h"
+#include "common/silence.h"
 #include "proto/nested.h"
 #include "proto/routed.h"
 #include "scheduler/router/router.h"
@@ -20,15 +21,15 @@
 
 enum { LINK = 1, BOOT = 7, INDEX = 10, OFFLINE_MS = 20000, TIMEOUT_MS = 60000, HOUR_MS = 3600000 };
 
-enum { ROUTINE_BEAT = 99 };
+enum { ROUTINE_BEAT = 99, OTHER_LINK = 2, OTHER_BOOT = 8 };
 
 struct bench {
     struct router *router;
     struct router_time now;
     struct router_call *call;
-    struct id128 invocation;
+    struct id128 invocation, instance; /* of the last invoke */
     struct stream_handover handover;
-    uint64_t random, rights_index;
+    uint64_t random, rights_index, offline_ms;
     unsigned retries;
     bool has_leader, agent_is_silent, agent_has_no_leader;
     size_t keys_asked; /* in the last permits_get */
@@ -68,6 +69,7 @@ static bool env_send(void *data, uint64_t link, const char *function, const stru
         note(b, "resume");
     } else {
         b->invocation = m->invoke.invocation;
+        b->instance = m->invoke.instance;
         b->depth = m->invoke.depth;
         (void)snprintf(b->payload, sizeof b->payload, "%.*s", (int)m->invoke.payload.size,
                        (const char *)m->invoke.payload.data);
@@ -134,7 +136,7 @@ static void pass(struct bench *b, uint64_t ms)
                 b->router, b->now,
                 &(struct message){.type = MESSAGE_ROUTER_NEWS,
                                   .term = 1,
-                                  .router_news = {b->rights_index, OFFLINE_MS, 1, true}});
+                                  .router_news = {b->rights_index, b->offline_ms, 1, true}});
         }
         if (!b->agent_is_silent) {
             router_link_receive(b->router, b->now, LINK,
@@ -217,7 +219,10 @@ static void stream_open(struct bench *b)
 static int setup(void **state)
 {
     struct bench *b = *state = mem_must(mem_zalloc(1, sizeof *b));
-    *b = (struct bench){.now = {.mono_us = HOUR_MS}, .rights_index = INDEX, .has_leader = true};
+    *b = (struct bench){.now = {.mono_us = HOUR_MS},
+                        .rights_index = INDEX,
+                        .offline_ms = OFFLINE_MS,
+                        .has_leader = true};
     b->router =
         router_new(&(struct router_env){b, env_send, env_is_queued, env_ask, env_withdraw,
                                         env_relay, env_deliver, env_permits_get, env_random});
@@ -728,6 +733,158 @@ static void only_the_refusals_of_an_admitted_token_are_reported(void **state)
     assert_int_equal(all.last.count, 2);
 }
 
+/* ---- Sessions ---- */
+
+static const struct route_instance other = {.instance = {1, 2}, .boot = OTHER_BOOT, .key = 5};
+
+/* The second node stays connected. */
+static void pass_with_other(struct bench *b, uint64_t ms)
+{
+    for (uint64_t k = 0; k < ms / ROUTER_TICK_MS; k++) {
+        router_link_receive(b->router, b->now, OTHER_LINK,
+                            &(struct message){.type = MESSAGE_HEARTBEAT, .request = ROUTINE_BEAT});
+        pass(b, ROUTER_TICK_MS);
+    }
+}
+
+static void route_with_affinity(struct bench *b)
+{
+    struct route_instance both[] = {place, other};
+    const struct route_update r = {.function = "f",
+                                   .open = true,
+                                   .affinity = true,
+                                   .slots = 1,
+                                   .timeout_ms = TIMEOUT_MS,
+                                   .instances = both,
+                                   .instances_count = 2};
+    router_link_open(b->router, b->now, OTHER_LINK,
+                     &(struct identity){.role = ROLE_AGENT, .name = {"n2"}}, OTHER_BOOT);
+    router_leader_receive(
+        b->router, b->now,
+        &(struct message){.type = MESSAGE_ROUTE_UPDATE, .term = 1, .route_update = r});
+    b->offline_ms = HOUR_MS;
+    pass_with_other(b, ROUTER_TICK_MS);
+}
+
+static void lose_the_leader(struct bench *b)
+{
+    b->has_leader = false;
+    pass_with_other(b, 5000);
+}
+
+static void visit(struct bench *b, struct id128 cookie, uint64_t session)
+{
+    const struct call call = {.function = "f",
+                              .kind = ITEM_KIND_HTTP,
+                              .stream = STREAM_ALL,
+                              .instance = cookie,
+                              .session = session,
+                              .payload =
+                                  bytes_of(REQUEST_LINE "\r\n", strlen(REQUEST_LINE "\r\n"))};
+    b->call = router_call_start(
+        b->router, b->now, &(struct router_request){.token = token, .call = &call, .owner = b});
+}
+
+static void expect_instance(const struct bench *b, const struct route_instance *expected)
+{
+    assert_int_equal(id_compare(b->instance, expected->instance), 0);
+}
+
+static void expect_a_wait_and_then_a_move(struct bench *b)
+{
+    visit(b, place.instance, 1);
+    pass_with_other(b, SILENCE_LONG_MS - 6000);
+    expect(b, "ask");
+    pass_with_other(b, 2000);
+    expect(b, "try withdraw");
+    expect_instance(b, &other);
+}
+
+static void a_session_leaves_a_dead_node_without_a_leader(void **state)
+{
+    struct bench *b = *state;
+    route_with_affinity(b);
+    router_link_close(b->router, b->now, LINK, false);
+    lose_the_leader(b);
+    expect_a_wait_and_then_a_move(b);
+}
+
+static void a_session_leaves_a_silent_node_without_a_leader(void **state)
+{
+    struct bench *b = *state;
+    route_with_affinity(b);
+    b->agent_is_silent = true;
+    lose_the_leader(b);
+    expect_a_wait_and_then_a_move(b);
+}
+
+static void a_page_with_the_cookie_of_a_lost_node_moves_at_once(void **state)
+{
+    struct bench *b = *state;
+    route_with_affinity(b);
+    router_link_close(b->router, b->now, LINK, false);
+    lose_the_leader(b);
+    pass_with_other(b, SILENCE_LONG_MS);
+    visit(b, place.instance, 0);
+    expect(b, "try");
+    expect_instance(b, &other);
+}
+
+static void a_session_stays_with_a_node_that_returns(void **state)
+{
+    struct bench *b = *state;
+    route_with_affinity(b);
+    router_link_close(b->router, b->now, LINK, false);
+    lose_the_leader(b);
+    visit(b, place.instance, 1);
+    router_link_open(b->router, b->now, LINK, &node, BOOT);
+    pass_with_other(b, ROUTER_TICK_MS);
+    expect(b, "ask try withdraw");
+    expect_instance(b, &place);
+}
+
+static void a_session_leaves_a_dead_instance_but_not_a_full_one(void **state)
+{
+    struct bench *b = *state;
+    route_with_affinity(b);
+    lose_the_leader(b);
+    visit(b, place.instance, 1);
+    result(b, STATUS_LIMIT);
+    pass_with_other(b, ROUTER_TICK_MS);
+    expect(b, "try ask try withdraw");
+    expect_instance(b, &place);
+    result(b, STATUS_UNAVAILABLE);
+    expect(b, "ask try withdraw");
+    expect_instance(b, &other);
+}
+
+static void a_session_without_a_cookie_leaves_a_dead_instance(void **state)
+{
+    struct bench *b = *state;
+    uint64_t session = 1;
+    while (session_score(session, place.instance) < session_score(session, other.instance)) {
+        session++;
+    }
+    route_with_affinity(b);
+    lose_the_leader(b);
+    visit(b, (struct id128){0}, session);
+    expect_instance(b, &place);
+    result(b, STATUS_UNAVAILABLE);
+    expect(b, "try ask try withdraw");
+    expect_instance(b, &other);
+}
+
+static void the_leader_decides_for_a_node_that_the_gateway_has_lost(void **state)
+{
+    struct bench *b = *state;
+    route_with_affinity(b);
+    router_link_close(b->router, b->now, LINK, false);
+    pass_with_other(b, SILENCE_LONG_MS + 1000);
+    visit(b, place.instance, 1);
+    pass_with_other(b, 1000);
+    expect(b, "ask");
+}
+
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -760,6 +917,13 @@ int main(void)
         TEST(failures_beyond_the_limit_wait_for_a_leader_as_sums),
         TEST(the_sums_of_a_namespace_are_bounded_and_displace_no_call_of_another),
         TEST(only_the_refusals_of_an_admitted_token_are_reported),
+        TEST(a_session_leaves_a_dead_node_without_a_leader),
+        TEST(a_session_leaves_a_silent_node_without_a_leader),
+        TEST(a_page_with_the_cookie_of_a_lost_node_moves_at_once),
+        TEST(a_session_stays_with_a_node_that_returns),
+        TEST(a_session_leaves_a_dead_instance_but_not_a_full_one),
+        TEST(a_session_without_a_cookie_leaves_a_dead_instance),
+        TEST(the_leader_decides_for_a_node_that_the_gateway_has_lost),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
