@@ -58,6 +58,12 @@ static uint64_t address_hash(uint64_t h, const struct http_request *r, bool behi
                      port == NULL ? strlen(r->address) : (size_t)(port - r->address));
 }
 
+uint64_t function_affinity_client(const struct http_request *r, bool behind_proxy)
+{
+    const uint64_t h = address_hash(HASH_FNV1A, r, behind_proxy);
+    return h != 0 ? h : 1;
+}
+
 /* Over plain HTTP, browsers send no Sec-Fetch-Dest. */
 static bool opens_page(const struct http_request *r)
 {

@@ -21,6 +21,8 @@ struct function_affinity {
 /* credential may be NULL. behind_proxy: the client's address is in X-Forwarded-For. */
 struct function_affinity function_affinity_of(const struct http_request *r, const char *function,
                                               const char *credential, bool behind_proxy);
+/* Returns a hash of the client's address, never 0. */
+uint64_t function_affinity_client(const struct http_request *r, bool behind_proxy);
 /* Writes the value of the Set-Cookie header that names the instance. */
 void function_affinity_cookie(const struct http_request *r, const char *function,
                               struct id128 instance, char out[AFFINITY_COOKIE_BYTES]);

@@ -5,6 +5,7 @@
 #include "proto/public_caller.h"
 #include "proto/sandbox_link.h"
 #include "scheduler/web/base/problem.h"
+#include "scheduler/web/proxy/function_affinity.h"
 #include "scheduler/web/proxy/function_upload.h"
 #include "scheduler/web/upstream/upstream.h"
 #include "scheduler/web/upstream/verdict.h"
@@ -73,12 +74,15 @@ void tunnel_lookup_start(struct front *f, struct http_request *r, const struct s
         refuse(r, STATUS_NOMEM, "out of memory");
         return;
     }
-    /* The sandbox's namespace is not known yet, and the namespace default always exists. */
+    /* The sandbox's namespace is not known yet, and the namespace default always exists. The lookup
+     * counts for its client and its tunnel instead of this credential. */
+    const uint64_t client = function_affinity_client(r, behind_proxy);
     const char *credential = f->own_token != NULL ? NULL : PUBLIC_CREDENTIAL NAMESPACE_DEFAULT;
     *l = (struct tunnel_lookup){.front = f,
                                 .http = r,
                                 .upstream_request = {.credential = credential,
                                                      .retries = 1,
+                                                     .client = client,
                                                      .answered = on_answer,
                                                      .data = l},
                                 .behind_proxy = behind_proxy,

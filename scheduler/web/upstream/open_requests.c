@@ -63,6 +63,16 @@ static struct status check(const struct open_requests *o, const struct open_requ
                        function, space.text);
 }
 
+static void count(const struct open_request *r)
+{
+    for (enum open_holder k = 0; k < OPEN_HOLDERS; k++) {
+        if (r->loads[k] != NULL) {
+            r->loads[k]->count++;
+            r->loads[k]->bytes += r->bytes;
+        }
+    }
+}
+
 struct status open_requests_add(struct open_requests *o, const char *credential,
                                 const struct message *m, size_t bytes, struct open_request *out,
                                 struct errmsg *msg)
@@ -83,13 +93,28 @@ struct status open_requests_add(struct open_requests *o, const char *credential,
         r.loads[k] = &o->buckets[k][hashes[k] % OPEN_BUCKETS];
     }
     TRY(check(o, &r, function, msg));
-    for (enum open_holder k = 0; k < OPEN_HOLDERS; k++) {
-        if (r.loads[k] != NULL) {
-            r.loads[k]->count++;
-            r.loads[k]->bytes += bytes;
-        }
-    }
+    count(&r);
     *out = r;
+    return status_ok();
+}
+
+/* The client and the tunnel count as one holder, so neither many labels nor many clients of one
+ * label take all. The label includes the secret, so a wrong guess counts for another tunnel. */
+struct status open_requests_add_lookup(struct open_requests *o, uint64_t client, const char *label,
+                                       struct open_request *out, struct errmsg *msg)
+{
+    struct open_load *of_client = &o->lookup_clients[client % OPEN_BUCKETS];
+    struct open_load *of_tunnel = &o->lookup_tunnels[hash_text(HASH_FNV1A, label) % OPEN_BUCKETS];
+    const struct share_use use = {.own = (of_client->count + of_tunnel->count) / 2 + 1,
+                                  .total = o->lookups.count + 1};
+    if (!share_fits(use, OPEN_LOOKUPS_MAX)) {
+        return status_fail(msg, STATUS_LIMIT,
+                           "too many requests of this client or to this tunnel wait for the "
+                           "leader; try again");
+    }
+    *out = (struct open_request){
+        .loads = {[OPEN_TOKEN] = of_client, [OPEN_FUNCTION] = of_tunnel, [OPEN_ALL] = &o->lookups}};
+    count(out);
     return status_ok();
 }
 

@@ -5,6 +5,9 @@
  * outcome names no function. The leader bounds these waits by namespace, so they are counted apart
  * here, with capacity for all that the leader accepts.
  *
+ * The lookup of a tunnel belongs to no known namespace, and anybody can ask for one. So lookups are
+ * counted apart too, by their client and their tunnel.
+ *
  * Thread: the loop's. */
 #ifndef SCHEDULER_WEB_UPSTREAM_OPEN_REQUESTS_H
 #define SCHEDULER_WEB_UPSTREAM_OPEN_REQUESTS_H
@@ -17,6 +20,7 @@ enum {
     OPEN_REQUESTS_MAX = 100000,
     OPEN_REQUESTS_BYTES_MAX = 256 << 20,
     OPEN_WAITS_MAX = 2 * OPEN_REQUESTS_MAX,
+    OPEN_LOOKUPS_MAX = 20000,
     /* Holders are found by their hashes, so that no credential is kept. Few share a bucket. */
     OPEN_BUCKETS = 4096,
 };
@@ -37,7 +41,8 @@ enum open_holder {
 /* All zeros: no request is open. */
 struct open_requests {
     struct open_load buckets[OPEN_ALL][OPEN_BUCKETS];
-    struct open_load all, waits;
+    struct open_load lookup_clients[OPEN_BUCKETS], lookup_tunnels[OPEN_BUCKETS];
+    struct open_load all, waits, lookups;
 };
 
 /* Where one request is counted. */
@@ -50,6 +55,10 @@ struct open_request {
 NODISCARD struct status open_requests_add(struct open_requests *o, const char *credential,
                                           const struct message *m, size_t bytes,
                                           struct open_request *out, struct errmsg *msg);
+/* Counts a lookup of the tunnel with that label. client is a hash of its address. LIMIT. */
+NODISCARD struct status open_requests_add_lookup(struct open_requests *o, uint64_t client,
+                                                 const char *label, struct open_request *out,
+                                                 struct errmsg *msg);
 /* The message is not kept any more, but the request stays open. */
 void open_requests_shrink(struct open_request *r);
 void open_requests_remove(const struct open_request *r);

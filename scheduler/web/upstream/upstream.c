@@ -286,6 +286,21 @@ void upstream_leg_start(struct upstream *u, struct upstream_request *r, const st
     request_begin(u, r, m);
 }
 
+static struct status request_count(struct upstream *u, struct upstream_request *r,
+                                   const struct message *m, struct errmsg *msg)
+{
+    if (r->encoded.size > LINK_FRAME_BYTES_MAX) {
+        return status_fail(msg, STATUS_INVALID,
+                           "the request has more than the %d bytes of a message",
+                           LINK_FRAME_BYTES_MAX);
+    }
+    if (r->client != 0) {
+        return open_requests_add_lookup(&u->open, r->client, m->call.link, &r->counted, msg);
+    }
+    return open_requests_add(&u->open, r->credential != NULL ? r->credential : "", m,
+                             r->encoded.size, &r->counted, msg);
+}
+
 struct status upstream_request_start(struct upstream *u, struct upstream_request *r,
                                      const struct message *m, struct errmsg *msg)
 {
@@ -304,13 +319,7 @@ struct status upstream_request_start(struct upstream *u, struct upstream_request
         buffer_close(&r->encoded);
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
-    struct status counted =
-        r->encoded.size > LINK_FRAME_BYTES_MAX
-            ? status_fail(msg, STATUS_INVALID,
-                          "the request has more than the %d bytes of a message",
-                          LINK_FRAME_BYTES_MAX)
-            : open_requests_add(&u->open, r->credential != NULL ? r->credential : "", m,
-                                r->encoded.size, &r->counted, msg);
+    const struct status counted = request_count(u, r, m, msg);
     if (!status_is_ok(counted)) {
         buffer_close(&r->encoded);
         return counted;

@@ -44,6 +44,7 @@ struct upstream_request {
     uint32_t hurry_ms;    /* not 0: it waits for a leader no longer than this */
     unsigned retries;     /* of a call without an item so far, after UNKNOWN or CRASHED */
     uint32_t version_min; /* it waits for a scheduler that speaks this version */
+    uint64_t client;      /* not 0: it looks up a tunnel for the client with this hash */
     /* Once, but for logs: until log_data has `end`, or a message of another type comes. The items
      * and credits of a call come before its reply. */
     void (*answered)(struct upstream_request *r, const struct message *answer);

@@ -94,6 +94,38 @@ static void waits_take_nothing_from_other_requests(void **state)
     assert_true(call("abc", "f", 1));
 }
 
+static bool look_up(uint64_t client, unsigned tunnel)
+{
+    char label[16];
+    (void)snprintf(label, sizeof label, "80-%u", tunnel);
+    return status_is_ok(open_requests_add_lookup(&all, client, label, &last, &msg));
+}
+
+static void lookups_of_unknown_hosts_leave_capacity_for_other_clients(void **state)
+{
+    (void)state;
+    unsigned count = 0;
+    while (look_up(1, count)) {
+        count++;
+    }
+    assert_in_range(count, OPEN_LOOKUPS_MAX, 2 * OPEN_LOOKUPS_MAX);
+    for (unsigned k = 0; k < OPEN_LOOKUPS_MAX / 10; k++) {
+        assert_true(look_up(2, 0));
+    }
+    assert_int_equal(all.all.count, 0);
+}
+
+static void a_busy_tunnel_leaves_capacity_for_other_tunnels(void **state)
+{
+    (void)state;
+    for (uint64_t client = 1; look_up(client, 0); client++) {
+    }
+    assert_true(look_up(1, 1));
+    const uint64_t count = all.lookups.count;
+    open_requests_remove(&last);
+    assert_int_equal(all.lookups.count, count - 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -101,6 +133,8 @@ int main(void)
         cmocka_unit_test_setup(many_tokens_of_a_namespace_leave_bytes_for_others, setup),
         cmocka_unit_test_setup(a_stuck_function_leaves_its_token_the_other_functions, setup),
         cmocka_unit_test_setup(waits_take_nothing_from_other_requests, setup),
+        cmocka_unit_test_setup(lookups_of_unknown_hosts_leave_capacity_for_other_clients, setup),
+        cmocka_unit_test_setup(a_busy_tunnel_leaves_capacity_for_other_tunnels, setup),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
