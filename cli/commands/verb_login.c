@@ -18,6 +18,7 @@
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
+#include <uv.h>
 
 struct login {
     struct arena arena;     /* of the texts of context */
@@ -106,16 +107,36 @@ static struct status cluster_choose(struct cli *cli, struct login *l, struct err
 
 /* ---- Requests ---- */
 
-/* Each request has its own connection: the leader may change while the user signs in. */
+enum { GUEST_TRIES = 8, GUEST_AGAIN_MS = 250 };
+
+static bool is_refused_as_guest(struct status s, const struct errmsg *msg)
+{
+    return !status_is_ok(s) && strstr(msg->text, REFUSED_AS_GUEST) != NULL;
+}
+
+/* Each request has its own connection: the leader may change while the user signs in. A follower
+ * refuses guests until it has applied the first skep sso set, a moment after the leader. */
+static struct status ask_as_guest(const struct login *l, const struct message *m, struct arena *a,
+                                  struct message *answer, struct errmsg *msg)
+{
+    for (int tries = 1;; tries++) {
+        struct client *c = NULL;
+        TRY(client_open_guest(&c, l->ca, &l->context, msg));
+        const struct status s = client_ask(c, m, CLIENT_REQUEST_MS, a, answer, msg);
+        client_close(c);
+        if (!is_refused_as_guest(s, msg) || tries == GUEST_TRIES) {
+            return s;
+        }
+        uv_sleep(GUEST_AGAIN_MS);
+    }
+}
+
 static struct status ask(const struct login *l, const struct message *m, struct arena *a,
                          struct message *answer, struct errmsg *msg)
 {
-    struct client *c = NULL;
     const char *text = "", *leader;
-    TRY(client_open_guest(&c, l->ca, &l->context, msg));
-    struct status s = client_ask(c, m, CLIENT_REQUEST_MS, a, answer, msg);
-    client_close(c);
-    if (!status_is_ok(s) && strstr(msg->text, REFUSED_AS_GUEST) != NULL) {
+    struct status s = ask_as_guest(l, m, a, answer, msg);
+    if (is_refused_as_guest(s, msg)) {
         return status_fail(msg, STATUS_DENIED,
                            "this cluster has no single sign-on; a root can set it up with skep sso "
                            "set, or invite you with skep ca token");
