@@ -135,6 +135,7 @@ skep_library(skep_cli
     common/id_lookup.c
     common/listing.c
     common/session.c
+    common/single_points.c
     common/standard_output.c
     common/text_file.c
     common/trace_option.c

@@ -31,6 +31,7 @@ skep_library(skep_common
     tenant_metrics.c
     namespace_hash.c
     nearest.c
+    own_machine.c
     parts.c
     process_stat.c
     readable.c

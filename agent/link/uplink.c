@@ -9,6 +9,7 @@
 #include "common/net/lane.h"
 #include "common/net/own_address.h"
 #include "common/net/revocations.h"
+#include "common/own_machine.h"
 #include "proto/codec.h"
 #include "proto/version.h"
 
@@ -294,7 +295,8 @@ static void on_open(void *data, struct link *l)
                   .version_max = version_own.max,
                   .build = build_version,
                   .boot = u->boot,
-                  .term = u->term},
+                  .term = u->term,
+                  .machine = own_machine_id()},
     };
     if (!message_out_send(&p->queue, NULL, &m, &u->scratch)) {
         link_close(l, false, "hello could not be sent");

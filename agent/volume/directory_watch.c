@@ -7,6 +7,7 @@
 #include "common/folders.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "common/own_machine.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -54,6 +55,7 @@ struct directory_watch {
     enum shared_shortage shortage;
     struct volume_survey survey;
     char largest[sizeof(struct cell_largest_volume)];
+    char nfs_server[NFS_SERVER_BYTES]; /* of shared volumes */
     bool changed;
     size_t handles;
     void (*closed)(void *data);
@@ -158,6 +160,21 @@ static void shortage_report(struct directory_watch *w)
     }
 }
 
+/* The leader learns from this which machine has the shared volumes. */
+static void source_note(struct directory_watch *w, bool is_local)
+{
+    struct directory_report *r = &w->reports[w->count - 1];
+    struct directory_source source = {.is_local = is_local};
+    if (!is_local) {
+        source = own_machine_source(w->root);
+    }
+    if (is_local != r->on_local_disk || strcmp(source.nfs_server, w->nfs_server) != 0) {
+        r->on_local_disk = is_local;
+        memcpy(w->nfs_server, source.nfs_server, sizeof w->nfs_server);
+        w->changed = true;
+    }
+}
+
 static void space_note(struct directory *d, const struct cell_directory *found)
 {
     struct directory_watch *w = d->watch;
@@ -197,6 +214,9 @@ static void report_read(struct directory *d)
     }
     d->mount_id = found.mount_id;
     space_note(d, &found);
+    if (is_shared(d)) {
+        source_note(d->watch, found.is_local);
+    }
     if (found.point_bytes < d->point_bytes) {
         const int shown =
             d->point_bytes < POINT_SHOWN_BYTES ? (int)d->point_bytes : POINT_SHOWN_BYTES;
@@ -421,13 +441,15 @@ struct status directory_watch_open(struct directory_watch **out, uv_loop_t *loop
         for (size_t i = 0; i < c->namespaces_count; i++) {
             d->namespaces[i].text = c->namespaces[i].text;
         }
-        w->reports[w->count] = (struct directory_report){.name = c->name.text,
-                                                         .namespaces = d->namespaces,
-                                                         .namespaces_count = c->namespaces_count,
-                                                         .write = c->write,
-                                                         .encrypted = c->encrypted,
-                                                         .problem = d->problem,
-                                                         .largest = ""};
+        w->reports[w->count] =
+            (struct directory_report){.name = c->name.text,
+                                      .namespaces = d->namespaces,
+                                      .namespaces_count = c->namespaces_count,
+                                      .write = c->write,
+                                      .encrypted = c->encrypted,
+                                      .problem = d->problem,
+                                      .largest = "",
+                                      .nfs_server = c == &w->shared ? w->nfs_server : ""};
     }
     w->reports[w->count - 1].largest = w->largest;
     *out = w;

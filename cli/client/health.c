@@ -259,6 +259,12 @@ static void describe(struct health *h, const struct findings *f)
         (void)snprintf(h->why, sizeof h->why, "%s%s leads, %u more may fail", wrong, f->leader,
                        spare);
     }
+    const char *single_points = value(h->rows.rows, "single_points_why");
+    if (single_points[0] != '\0') {
+        const size_t used = strlen(h->why);
+        (void)snprintf(h->why + used, sizeof h->why - used, "%s%s", spare == 0 ? "; " : ", but ",
+                       single_points);
+    }
 }
 
 void health_judge(struct health *h, uint64_t followed)

@@ -1,6 +1,7 @@
 /* skep cluster status and finalize. */
 #include "cli/client/health.h"
 #include "cli/common/cli.h"
+#include "cli/common/single_points.h"
 
 #include "scheduler/state/settings.h"
 
@@ -173,7 +174,15 @@ static void print_outsiders(const struct health *h)
     }
 }
 
-static int print_status(struct cli *cli, const struct health *h)
+/* On one machine, the verdict says it all. */
+static void print_single_points(struct client *c, const struct record *r)
+{
+    if (!record_is(r, "single_points", "") && !single_points_is_everything(r)) {
+        single_points_print(stdout, c, NULL);
+    }
+}
+
+static int print_status(struct cli *cli, struct client *c, const struct health *h)
 {
     static const char *const columns[] = {"name",
                                           "address",
@@ -200,6 +209,7 @@ static int print_status(struct cli *cli, const struct health *h)
         print_access(&h->rows.rows[0]);
         print_encryption(&h->rows.rows[0]);
         print_hold(&h->rows.rows[0]);
+        print_single_points(c, &h->rows.rows[0]);
         (void)printf("%s: ", health_name(h->state));
         output_text(stdout, h->why);
         (void)putchar('\n');
@@ -241,7 +251,7 @@ int verb_cluster_status(struct cli *cli)
     code = h.state == HEALTH_UNKNOWN   ? status_refused(cli, c)
            : h.state == HEALTH_DENIED  ? cli_fail(status_of(STATUS_DENIED), h.why)
            : h.state == HEALTH_OUTSIDE ? cli_fail(status_of(STATUS_NOT_LEADER), h.why)
-                                       : print_status(cli, &h);
+                                       : print_status(cli, c, &h);
     health_close(&h);
     client_close(c);
     return code;

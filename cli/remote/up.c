@@ -2,6 +2,7 @@
 
 #include "cli/client/health.h"
 #include "cli/common/gateway_settings.h"
+#include "cli/common/single_points.h"
 #include "cli/host/host_config.h"
 #include "cli/remote/exercise_timers.h"
 #include "cli/remote/test_call.h"
@@ -684,6 +685,12 @@ int up_finish(const struct up *u)
             }
             break;
         }
+    }
+    const struct records *members = u->known.members;
+    if (members != NULL && single_points_is_everything(members->rows)) {
+        rolling_say(u->known.cluster, SINGLE_POINTS_ADVICE);
+    } else if (u->view.link.client != NULL) {
+        single_points_print(stderr, u->view.link.client, u->known.cluster);
     }
     return code;
 }

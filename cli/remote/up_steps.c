@@ -365,8 +365,6 @@ bool up_steps_join(struct up *u, size_t role)
         const bool has_moved =
             role == HOST_SCHEDULER && h == u->plan.first && (h->moves & ROLE_BIT(role)) != 0;
         if ((up_plan_roles(h, &u->known) & ROLE_BIT(role)) != 0 && !has_moved) {
-            u->adds_node =
-                u->adds_node || (role == HOST_AGENT && h->facts.roles[role].name[0] == '\0');
             items[count++] = u->hosts.items[i];
         }
     }

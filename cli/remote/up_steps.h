@@ -28,10 +28,9 @@ struct up {
     struct remote_hosts skipped;    /* unreachable or barred; the action says why */
     struct remote_hosts readmitted; /* --readmit */
     struct host_wishes wishes;
-    struct buffer former; /* wishes.former */
-    const char *backups;  /* the cluster file's target; may be NULL */
-    bool is_hostless;     /* no host was named, so this machine takes all roles */
-    bool adds_node;
+    struct buffer former;     /* wishes.former */
+    const char *backups;      /* the cluster file's target; may be NULL */
+    bool is_hostless;         /* no host was named, so this machine takes all roles */
     bool keeps_gateway_names; /* the cluster file has the setting gateways.names */
     bool tests_always;        /* also when no host has changed */
     struct up_known known;

@@ -107,10 +107,5 @@ void up_storage_volumes(struct up *u)
                                             .client = u->view.link.client,
                                             .batch = 1},
                           u->hosts.items, 1);
-    } else if (m.is_set && u->adds_node && !up_is_one_machine(u)) {
-        rolling_say(u->known.cluster,
-                    "warning: shared volumes are in " LOCAL_VOLUMES " on the first machine. Other "
-                    "nodes run no function with a shared volume until they mount that directory; "
-                    "see skep volume check");
     }
 }

@@ -12,8 +12,8 @@
 
 /* A step that lets a scheduler write to the directory of the backup target. */
 enum step_result up_storage_backups(struct up *u, struct remote_host *h);
-/* Gives a cluster of one machine shared volumes, or says that further nodes lack them. The survey
- * must be fresh. A failure is only a warning. */
+/* Gives a cluster of one machine shared volumes. The survey must be fresh. A failure is only a
+ * warning. */
 void up_storage_volumes(struct up *u);
 
 #endif

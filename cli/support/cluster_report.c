@@ -19,6 +19,7 @@ static const struct source queries[] = {
 {"alerts.json", "Firing alerts", .query = "alerts"},
 {"nodes.json", "Nodes, their builds and their capacity", .query = "nodes"},
 {"gateways.json", "Gateways and their builds", .query = "gateways"},
+{"single-points.json", "What only one machine has", .query = "single_points"},
 {"webhooks.json", "The results of the alert webhook and the heartbeat", .query = "webhooks"},
 {"settings.json", "Settings that differ from their defaults", .query = "settings"},
 {"decisions.json", "The leader's recent decisions", .query = "why"},

@@ -6,6 +6,7 @@ skep_library(scheduler_server
     builder_sessions.c
     forwards.c
     log_handovers.c
+    machine_facts.c
     member_changes.c
     member_removals.c
     member_reports.c

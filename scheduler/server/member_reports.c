@@ -67,6 +67,7 @@ const struct member_health *member_reports_refresh(struct server *s)
     const struct replica_status st = replica_status(s->replica);
     s->storage.received_us = server_now(s).mono_us;
     s->storage.report.full = st.disk_low;
+    s->storage.report.lacks_ca_key = s->ca_key_pem == NULL;
     s->storage.report.complete_index = st.applied_index;
     chunk_pull_report(s, &s->storage.report);
     payloads_report(s->payloads, &s->storage.report);

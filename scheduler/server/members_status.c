@@ -6,6 +6,7 @@
 #include "scheduler/core/model/node_images.h"
 #include "scheduler/server/base/server_internal.h"
 #include "scheduler/server/deploy/chunk_pull.h"
+#include "scheduler/server/machine_facts.h"
 #include "scheduler/server/member_reports.h"
 #include "scheduler/server/members/origins.h"
 #include "scheduler/server/members/seals.h"
@@ -27,10 +28,11 @@ static void protocol_text(const struct version_range *r, char out[VERSION_TEXT_B
 }
 
 enum {
-    ROW_FIELDS = 25,
+    ROW_FIELDS = 27,
     STORAGE_NUMBERS = 7,
     STORAGE_FIELDS = STORAGE_NUMBERS + 2,
     WEB_BUILDS_BYTES = 2048,
+    SINGLE_POINTS_BYTES = 2048,
     GATEWAYS_BYTES = CATALOG_GATEWAYS_MAX * (NAME_BYTES_MAX + sizeof ",=ready"),
 };
 
@@ -41,6 +43,7 @@ struct shared {
     const char *hold;
     char web_builds[WEB_BUILDS_BYTES];
     char gateways[GATEWAYS_BYTES]; /* NAME=STATE,NAME=STATE */
+    char single_points[SINGLE_POINTS_BYTES], single_points_why[SINGLE_POINTS_TEXT_BYTES];
 };
 
 struct row {
@@ -149,6 +152,8 @@ static void row_put(struct server *s, const struct replica_member *m, const stru
         {"build", build, 0},
         {"web_builds", all->web_builds, 0},
         {"gateways", all->gateways, 0},
+        {"single_points", all->single_points, 0},
+        {"single_points_why", all->single_points_why, 0},
         {"protocol", out->protocol, 0},
         {"cluster_version", all->version, 1},
         {"cluster_version_possible", all->possible, 1},
@@ -192,6 +197,15 @@ static void gateway_put(void *data, const char *name, const char *state)
     }
 }
 
+static void single_points_summarize(struct server *s, struct shared *all)
+{
+    struct arena a = {0};
+    const struct single_point *list = machine_facts_single_points(s, &a);
+    single_points_name(list, all->single_points, sizeof all->single_points);
+    single_points_describe(list, all->single_points_why);
+    arena_close(&a);
+}
+
 void members_status(struct server *s, struct session *from, const struct message *m)
 {
     struct replica_member members[REPLICA_MEMBERS_MAX];
@@ -208,6 +222,7 @@ void members_status(struct server *s, struct session *from, const struct message
     core_upgrade(s->core, server_now(s), &all.upgrade);
     web_builds_put(s, all.web_builds);
     gateway_members_each(s->core, server_now(s), gateway_put, all.gateways);
+    single_points_summarize(s, &all);
     (void)snprintf(all.term, sizeof all.term, "%" PRIu64, replica_status(s->replica).term);
     (void)snprintf(all.version, sizeof all.version, "%u", all.upgrade.version);
     (void)snprintf(all.possible, sizeof all.possible, "%u", all.upgrade.possible);

@@ -57,6 +57,7 @@ static void take_hello(struct server *s, struct session *p, const struct message
     p->speaks = (struct version_range){.min = m->hello.version_min, .max = m->hello.version_max};
     p->queue.takes_pieces = p->speaks.max >= FAIR_QUEUE_PIECES_VERSION;
     build_version_copy(p->build, m->hello.build);
+    p->machine = m->hello.machine;
     if (who->role == ROLE_SCHEDULER && status_is_ok(address_check(m->hello.address, 1, NULL))) {
         (void)snprintf(p->address, sizeof p->address, "%s", m->hello.address);
     }

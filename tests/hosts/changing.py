@@ -120,7 +120,7 @@ class Changing(lifecycle.Lifecycle):
         grown = "cluster: solo\nhosts: {schedulers: [box], agents: [box, %s], web: []}\n"
         write(f"{self.home}/grown.yaml", grown % "h4")
         self.up("grown.yaml", "--root", "admin")
-        check.assertIn("Other nodes run no function with a shared volume", self.said)
+        check.assertIn("solo: only box has the shared volumes; move them to a network filesystem", self.said)
         self.wait(lambda: "volumes_unavailable" in self.skep("alerts", check=False), "h4 has no shared volumes")
         self.site.ssh("h4", "test ! -e /var/lib/skep/volumes")
         write(f"{self.home}/grown.yaml", grown % "{host: h4, remove: yes}")

@@ -130,6 +130,7 @@
     A("nodes", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_nodes))                                      \
     A("node", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_node))                                        \
     A("gateways", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_gateways))                                \
+    A("single_points", CLUSTER_READ, CLUSTER, NONE, SERVER(single_points_query))                   \
     A("drain", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_drain))                                      \
     A("pools", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_pools))                                      \
     A("pool", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_pool))                                        \

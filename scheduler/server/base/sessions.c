@@ -1,5 +1,6 @@
 /* Finds sessions and sends to them. session_events.c opens and closes them. */
 #include "common/log.h"
+#include "common/own_machine.h"
 #include "scheduler/core/access/builder_rights.h"
 #include "scheduler/server/base/answers.h"
 #include "scheduler/server/base/server_internal.h"
@@ -95,6 +96,7 @@ void session_hello(struct server *s, struct session *p, uint64_t outside_index, 
 {
     const struct chunk_census chunks =
         p->who.role == ROLE_SCHEDULER ? chunk_store_census(s->chunks) : (struct chunk_census){0};
+    const uint64_t machine = p->who.role == ROLE_SCHEDULER ? own_machine_id() : 0;
     const struct message m = {.type = MESSAGE_HELLO,
                               .hello = {.version_min = version_own.min,
                                         .version_max = version_own.max,
@@ -107,7 +109,8 @@ void session_hello(struct server *s, struct session *p, uint64_t outside_index, 
                                         .chunks_plain = chunks.plain,
                                         .chunks_old_key = chunks.old_key,
                                         .cluster = &s->origin.record.cluster,
-                                        .cluster_count = 1}};
+                                        .cluster_count = 1,
+                                        .machine = machine}};
     session_send(s, p, &m);
 }
 

@@ -177,7 +177,8 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         BOOLS = "passed_recently?"},
     [SHAPE_SCHEDULER] = {.name = "Scheduler",
         TEXTS = "name address role skep build? web_builds? protocol cluster_version_why "
-                "gateways? work_hold access_mode? cluster_id? log? storage? storage_why?",
+                "gateways? work_hold access_mode? cluster_id? log? storage? storage_why? "
+                "single_points? single_points_why?",
         NUMBERS = "term commit_index applied_index cluster_version cluster_version_possible "
                   "complete_index? chunks_missing? chunks_lost? payloads_missing? payloads_lost? "
                   "disk_free_bytes? disk_total_bytes? oldest_agent_version?",
@@ -197,6 +198,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
     [SHAPE_ALERT] = {.name = "Alert",
         TEXTS = "alert kind object text command taken_by", NUMBERS = "since_ms count taken_ms"},
     [SHAPE_GATEWAY] = {.name = "Gateway", .states = "ready away lost", TEXTS = "name state"},
+    [SHAPE_SINGLE_POINT] = {.name = "SinglePoint", TEXTS = "machine kind what remedy"},
     [SHAPE_WEBHOOK] = {.name = "Webhook", .states = "unset untried ok failing withheld paused",
         TEXTS = "name state why set_by", NUMBERS = "accepted_ms queued set_ms", BOOLS = "ca"},
     [SHAPE_ENCRYPTION] = {.name = "Encryption",

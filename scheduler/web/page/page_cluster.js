@@ -37,6 +37,19 @@ function gatewaysCard(list) {
   ], list.split(",").map((item) => item.split("=")), ([name]) => name));
 }
 
+function singlePointsCard() {
+  const answer = live.asked(route.api("cluster/single-points"));
+  const rows = answer.data?.items;
+  return parts.card("Single points of failure", null,
+    !rows && parts.missing(answer, "cluster.read"),
+    rows?.length === 0 && parts.quiet("Skep knows of nothing that only one machine has."),
+    rows?.length > 0 && parts.table("Single points of failure", [
+      { title: "Machine", cell: (p) => h("b", p.machine) },
+      { title: "Only it has", class: "text", cell: (p) => p.what },
+      { title: "Remedy", class: "text", cell: (p) => p.remedy },
+    ], rows, (p) => `${p.machine} ${p.what}`));
+}
+
 function webhooksCard() {
   const tones = { ok: "good", failing: "bad", withheld: "bad", paused: "warn" };
   const answer = live.asked(route.api("webhooks"));
@@ -87,7 +100,8 @@ export function cluster({ needs }) {
     h("div.section-head", h("h2", `Resources of ${route.namespace() ? `namespace ${route.namespace()}` : "all functions"}`), series.rangeChips()),
     recent.data ? series.resourceCharts(recent.data.items) : parts.missing(recent, "function.read"),
     h("div.columns",
-      h("div.stack", schedulersCard(topic.rows), gatewaysCard(any.gateways), exercisesCard(), !live.topic("nodes").denied && [backupsCard(), webhooksCard()]),
+      h("div.stack", schedulersCard(topic.rows), gatewaysCard(any.gateways), !live.topic("nodes").denied && singlePointsCard(),
+        exercisesCard(), !live.topic("nodes").denied && [backupsCard(), webhooksCard()]),
       h("div.stack",
         parts.card("State", null, parts.facts([
           ["Cluster ID", topic.rows.find((m) => m.leader)?.cluster_id],

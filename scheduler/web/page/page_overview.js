@@ -19,7 +19,9 @@ const DECISIONS_OF_ONE = 2;
 
 function needsYou(needs, elsewhere, filters) {
   const shown = filters.needs === "all" ? needs : needs?.slice(0, NEEDS_SHOWN);
-  const well = live.topic("alerts").denied || route.namespace() ? "Your functions are healthy." : "The cluster and its functions are healthy.";
+  const singlePoints = live.topic("cluster").rows?.[0]?.single_points_why;
+  const clusterIsWell = `The cluster and its functions are healthy${singlePoints ? `, but ${singlePoints}` : ""}.`;
+  const well = live.topic("alerts").denied || route.namespace() ? "Your functions are healthy." : clusterIsWell;
   const sure = !live.doubt() && !status.lost;
   return h("section", { key: "needs", "aria-label": "Alerts" },
     h("h2.section", "Alerts ", needs?.length > 0 && h("span.bad.toned", format.count(needs.length)),

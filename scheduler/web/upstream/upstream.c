@@ -4,6 +4,7 @@
 #include "common/check.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "common/own_machine.h"
 #include "common/runner/item_kind.h"
 #include "proto/call_lane.h"
 #include "proto/codec.h"
@@ -616,7 +617,8 @@ static void on_open(void *data, struct link *l)
     const struct message m = {.type = MESSAGE_HELLO,
                               .hello = {.version_min = version_own.min,
                                         .version_max = version_own.max,
-                                        .build = build_version}};
+                                        .build = build_version,
+                                        .machine = own_machine_id()}};
     if (!upstream_send_now(u, l, NULL, &m)) {
         link_close(l, false, "cannot send");
     }

@@ -111,7 +111,7 @@ class FullLeader(ClusterCase):
             cluster.transfer("s2")
             disk.fill(leave_mib=240)
             self.assertRegex(wait_for(lambda: alerts(cluster, "disk_low"), "a warning")["s2"], f"{disk.path}, and will soon refuse")
-            self.assertEqual(verdict(cluster), "healthy: s2 leads, 1 more may fail")
+            self.assertEqual(verdict(cluster), "healthy: s2 leads, 1 more may fail, but everything runs on one machine")
             disk.fill(leave_mib=50)
             wait_for(lambda: re.match(r"degraded: s2 has a full disk .*; s[13] leads, without redundancy", verdict(cluster)), "a handover")
             deploy(cluster, os.urandom(MIB).hex())

@@ -239,6 +239,7 @@ class WebTest(WebCase):
         wait_for(lambda: api.ok("GET", "/alerts")["items"], "the dead letter's alert")
         self.assertTrue(api.ok("GET", "/encryption")["items"][0]["encrypted"])
         self.assertIn({"name": "w1", "state": "ready"}, api.ok("GET", "/gateways")["items"])
+        self.assertEqual([row["kind"] for row in api.ok("GET", "/cluster/single-points")["items"]], ["everything"])
         self.assertEqual([w["state"] for w in api.ok("GET", "/webhooks")["items"]], ["unset", "unset"])
         self.cluster.skep("domain", "add", "shop.example.org")
         self.assertEqual([d["name"] for d in api.ok("GET", "/domains")["items"]], ["shop.example.org"])

@@ -20,6 +20,7 @@ skep_test(metrics_test SOURCES metrics_test.c exposition.c LINK skep_common PkgC
 skep_test(tenant_metrics_test SOURCES tenant_metrics_test.c LINK skep_common)
 skep_test(metrics_merge_test SOURCES metrics_merge_test.c LINK skep_common)
 skep_test(nearest_test SOURCES nearest_test.c LINK skep_common)
+skep_test(own_machine_test SOURCES own_machine_test.c LINK skep_common)
 skep_test(readable_test SOURCES readable_test.c LINK skep_common)
 skep_test(status_test SOURCES status_test.c LINK skep_common)
 skep_test(trace_context_test SOURCES trace_context_test.c LINK skep_common)

@@ -1,0 +1,25 @@
+/* What a daemon knows of its machine: which machine it is, and where a directory's data lies.
+ *
+ * Thread: any; reads only /proc, so an unresponsive filesystem blocks nothing. */
+#ifndef COMMON_OWN_MACHINE_H
+#define COMMON_OWN_MACHINE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+enum { NFS_SERVER_BYTES = 48 };
+
+/* All zeros: another network filesystem, or an unknown one. */
+struct directory_source {
+    bool is_local;
+    char nfs_server[NFS_SERVER_BYTES]; /* an IP address */
+};
+
+/* Returns a number that the processes of one kernel share until it reboots; 0: it is unknown. */
+uint64_t own_machine_id(void);
+/* The path is absolute, and need not exist. Symbolic links are not followed. */
+struct directory_source own_machine_source(const char *path);
+/* The same, from the text of /proc/self/mountinfo. */
+struct directory_source own_machine_source_parse(const char *mountinfo, const char *path);
+
+#endif

@@ -1,0 +1,53 @@
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "common/own_machine.h"
+
+static const char MOUNTS[] =
+    "21 1 8:1 / / rw shared:1 - ext4 /dev/sda1 rw\n"
+    "30 21 0:40 / /srv/shared rw - autofs systemd-1 rw,fd=5\n"
+    "31 30 0:41 / /srv/shared rw shared:9 - nfs4 box:/x rw,clientaddr=10.0.0.2,addr=10.0.0.1\n"
+    "32 21 0:42 / /srv/old\\040files rw - nfs nas:/y rw,mountaddr=fd00::8,addr=fd00::9,soft\n"
+    "33 21 0:43 / /srv/ceph rw - ceph 10.0.0.7:/ rw,addr=10.0.0.7\n"
+    "34 31 8:2 / /srv/shared/disk rw - xfs /dev/sdb rw\n"
+    "a damaged line\n"
+    "35 21 - \n"
+    "36 21 0:44 / /srv/cut\\0";
+
+static void expect_source(const char *path, bool is_local, const char *nfs_server)
+{
+    const struct directory_source source = own_machine_source_parse(MOUNTS, path);
+    assert_int_equal(source.is_local, is_local);
+    assert_string_equal(source.nfs_server, nfs_server);
+}
+
+static void the_deepest_and_latest_mount_decides(void **state)
+{
+    (void)state;
+    expect_source("/srv/backups", true, "");
+    expect_source("/srv/shared", false, "10.0.0.1");
+    expect_source("/srv/shared/backups", false, "10.0.0.1");
+    expect_source("/srv/shared/disk/a", true, "");
+    expect_source("/srv/shared2", true, "");
+    expect_source("/srv/old files/a", false, "fd00::9");
+    expect_source("/srv/ceph", false, "");
+}
+
+static void the_machine_has_a_number(void **state)
+{
+    (void)state;
+    assert_int_not_equal(own_machine_id(), 0);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_deepest_and_latest_mount_decides),
+        cmocka_unit_test(the_machine_has_a_number),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
