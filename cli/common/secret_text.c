@@ -1,5 +1,6 @@
 #include "cli/common/secret_text.h"
 
+#include "common/function/variable_set.h"
 #include "common/utf8.h"
 
 #include <ctype.h>
@@ -110,6 +111,10 @@ void secret_text_warn(FILE *to, struct bytes value)
     }
     if (!is_binary(value) && !utf8_is_valid(value.data, value.size)) {
         (void)fputs("the value is not UTF-8; its bytes are kept\n", to);
+    }
+    char names[VARIABLE_SET_NAMES_BYTES];
+    if (variable_set_find_references(value, names)) {
+        (void)fprintf(to, VARIABLE_SET_REFERENCE_TEXT "\n", names);
     }
     warn_of_ends(to, value);
 }

@@ -4,9 +4,11 @@
 #include "common/function/manifest_limits.h"
 
 #include <ctype.h>
+#include <stdio.h>
 #include <string.h>
 
 enum { END = -1 };
+enum { SEARCHES_MAX = 64 }; /* for $NAME, since each reads the text again */
 
 #define RESERVED_PREFIX "SKEP_"
 #define NAME_MISTAKE "a name has up to 127 letters, digits, '_', '.' and '-'"
@@ -20,6 +22,9 @@ struct parser {
     size_t size, count;
     const char *mistake; /* the first; or NULL */
     size_t mistake_at;
+    char *referrers;   /* as variable_set_find_references writes them; NULL: not wanted */
+    struct bytes name; /* of the current variable; empty once it is among the referrers */
+    unsigned searches;
 };
 
 static int peek(const struct parser *p)
@@ -89,6 +94,7 @@ static bool name_read(struct parser *p)
     while ((peek(p) > 0 && peek(p) < 0x80 && isalnum(peek(p)) != 0) || next_is_among(p, "_.-")) {
         put(p, p->text.data[p->at++]);
     }
+    p->name = bytes_of(p->text.data + from, p->at - from);
     return (p->at > from && p->at - from <= MANIFEST_ENV_KEY_BYTES_MAX) ||
            fail(p, from, NAME_MISTAKE);
 }
@@ -106,6 +112,60 @@ static bool escape_read(struct parser *p, const char *letters)
     return true;
 }
 
+/* ---- References ---- */
+
+static bool is_name_byte(uint8_t byte)
+{
+    return byte == '_' || (byte < 0x80 && isalnum(byte) != 0);
+}
+
+static bool is_assigned_earlier(struct parser *p, struct bytes name)
+{
+    if (p->searches == SEARCHES_MAX) {
+        return false;
+    }
+    p->searches++;
+    const uint8_t *text = p->text.data;
+    for (size_t end = name.size; end < p->at; end++) {
+        const size_t from = end - name.size;
+        if (text[end] == '=' && (from == 0 || !is_name_byte(text[from - 1])) &&
+            memcmp(text + from, name.data, name.size) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Call it behind a $. Passwords often have that sign, so without a brace the name must be known. */
+static bool reference_follows(struct parser *p)
+{
+    const bool has_brace = peek(p) == '{';
+    const size_t from = p->at + has_brace;
+    size_t size = 0;
+    while (from + size < p->text.size && size <= MANIFEST_ENV_KEY_BYTES_MAX &&
+           is_name_byte(p->text.data[from + size])) {
+        size++;
+    }
+    return size > 0 && (has_brace || is_assigned_earlier(p, bytes_of(p->text.data + from, size)));
+}
+
+static void reference_note(struct parser *p)
+{
+    static const char more[] = ", ...";
+    if (p->referrers == NULL || p->name.size == 0 || !reference_follows(p)) {
+        return;
+    }
+    const size_t used = strlen(p->referrers), left = VARIABLE_SET_NAMES_BYTES - used;
+    if (strlen(", ") + p->name.size + sizeof more <= left) {
+        (void)snprintf(p->referrers + used, left, "%s%.*s", used > 0 ? ", " : "", (int)p->name.size,
+                       (const char *)p->name.data);
+    } else {
+        (void)snprintf(p->referrers + used, left, "%s", more);
+        p->referrers = NULL;
+    }
+    p->name.size = 0;
+}
+
 /* ---- .env ---- */
 
 static bool quoted_read(struct parser *p)
@@ -119,6 +179,9 @@ static bool quoted_read(struct parser *p)
         }
         p->at += looks_at(p, "\r\n");
         const int byte = p->text.data[p->at++];
+        if (byte == '$' && quote == '"') {
+            reference_note(p);
+        }
         if (byte != '\\' || quote != '"' || !escape_read(p, "nrt\"\\$")) {
             put(p, byte);
         }
@@ -134,6 +197,9 @@ static void unquoted_read(struct parser *p)
     size_t end = p->size;
     while (!at_line_end(p) && (peek(p) != '#' || isblank(p->text.data[p->at - 1]) == 0)) {
         const int byte = p->text.data[p->at++];
+        if (byte == '$') {
+            reference_note(p);
+        }
         put(p, byte);
         end = isblank(byte) != 0 ? end : p->size;
     }
@@ -282,20 +348,33 @@ static void object_read(struct parser *p)
 
 /* ---- Both ---- */
 
+static void text_read(struct parser *p)
+{
+    const uint8_t *nul = p->text.size > 0 ? memchr(p->text.data, '\0', p->text.size) : NULL;
+    (void)take(p, "\xEF\xBB\xBF");
+    skip(p, " \t\r\n");
+    if (nul != NULL) {
+        (void)fail(p, (size_t)(nul - p->text.data), "it has a NUL byte; save the file as UTF-8");
+    } else if (take(p, "{")) {
+        object_read(p);
+    } else {
+        lines_read(p);
+    }
+}
+
+bool variable_set_find_references(struct bytes text, char out[VARIABLE_SET_NAMES_BYTES])
+{
+    out[0] = '\0';
+    struct parser p = {.text = text, .referrers = out};
+    text_read(&p);
+    return p.mistake == NULL && out[0] != '\0';
+}
+
 struct status variable_set_parse(struct bytes text, uint8_t *out, size_t *size, struct errmsg *msg)
 {
     struct parser p = {.text = text};
     p.out = out;
-    const uint8_t *nul = text.size > 0 ? memchr(text.data, '\0', text.size) : NULL;
-    (void)take(&p, "\xEF\xBB\xBF");
-    skip(&p, " \t\r\n");
-    if (nul != NULL) {
-        (void)fail(&p, (size_t)(nul - text.data), "it has a NUL byte; save the file as UTF-8");
-    } else if (take(&p, "{")) {
-        object_read(&p);
-    } else {
-        lines_read(&p);
-    }
+    text_read(&p);
     *size = p.size;
     size_t line = 1;
     for (size_t i = 0; i < p.mistake_at; i++) {

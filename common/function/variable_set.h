@@ -13,6 +13,12 @@
 #include "common/buffer.h"
 
 enum { VARIABLE_SET_MAX = 512 }; /* variables of one secret */
+enum { VARIABLE_SET_NAMES_BYTES = 160 };
+
+/* A format for the result of variable_set_find_references. */
+#define VARIABLE_SET_REFERENCE_TEXT                                                                \
+    "Skep does not expand the reference to another variable in %s; write that variable's value "   \
+    "instead, or use single quotes to keep the text"
 
 /* In place of a variable's name, between the leader and a cell: the secret is such a set. */
 #define VARIABLE_SET_MARK "*"
@@ -24,5 +30,10 @@ enum { VARIABLE_SET_MAX = 512 }; /* variables of one secret */
  * the variables that could be read, since their values must still be masked. */
 NODISCARD struct status variable_set_parse(struct bytes text, uint8_t *out, size_t *size,
                                            struct errmsg *msg);
+
+/* Whether a valid .env file has values that other tools would expand: ${NAME}, or $NAME of an
+ * earlier variable, outside single quotes. out gets the names of the variables with such values, as
+ * many as fit, and no part of a value. */
+bool variable_set_find_references(struct bytes text, char out[VARIABLE_SET_NAMES_BYTES]);
 
 #endif

@@ -33,6 +33,7 @@
 #include "scheduler/server/deploy/image_proof.h"
 #include "scheduler/server/deploy/open_uploads.h"
 #include "scheduler/server/deploy/save_jobs.h"
+#include "scheduler/server/deploy/secret_notices.h"
 #include "scheduler/state/egress_ceiling.h"
 #include "scheduler/state/image_quota.h"
 #include "scheduler/state/isolation_policy.h"
@@ -364,8 +365,8 @@ static struct status deploy_fill(struct server *s, const struct session *from,
         if (spec_runs_entrypoint(&job->spec) && image->spec.entrypoint_count == 0) {
             return status_fail(msg, STATUS_INVALID,
                                "image %s has neither ENTRYPOINT nor CMD; name the program with "
-                               "server: [...]",
-                               image->spec.name);
+                               "%s: [...]",
+                               image->spec.name, job->spec.runtime);
         }
         if (spec_root_needs_writable(&job->spec) && image->spec.run_count > 0 &&
             image->spec.run->user_error[0] != '\0') {
@@ -552,6 +553,9 @@ static void job_receive(struct server *s, struct session *from, const struct mes
                                 job->is_image ? m->image_put.inventory : m->deploy.inventory, &msg);
     }
     if (status_is_ok(status)) {
+        if (m->type == MESSAGE_DEPLOY && !m->deploy.dry_run) {
+            secret_notices_send(s, from, m);
+        }
         session_who(from, job->by);
         job_start(s, from, m->request, job);
         return;

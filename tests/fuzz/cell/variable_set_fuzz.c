@@ -23,6 +23,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         CHECK(at[0] != '=' && strchr(at, '=') != NULL);
     }
     mem_free(out);
+    char names[VARIABLE_SET_NAMES_BYTES];
+    if (variable_set_find_references(text, names)) {
+        CHECK(status_is_ok(s));
+        CHECK(strpbrk(names, "$={") == NULL);
+    }
     struct logmask m = {.count = 0};
     CHECK(status_is_ok(logmask_add(&m, text)) || size > LOGMASK_VALUE_BYTES_MAX);
     logmask_close(&m);

@@ -88,10 +88,35 @@ static void names_and_their_number_are_bounded(void **state)
     }
 }
 
+/* names: NULL if the text has no references. */
+static void expect_references(const char *text, const char *names)
+{
+    char found[VARIABLE_SET_NAMES_BYTES];
+    assert_int_equal(variable_set_find_references(bytes_of(text, strlen(text)), found),
+                     names != NULL);
+    if (names != NULL) {
+        assert_string_equal(found, names);
+    }
+}
+
+static void references_are_named_by_the_variables_that_have_them(void **state)
+{
+    (void)state;
+    expect_references("A=1\nB=x${A}${A}\nexport C=\"${HOME:-/}\"\nD=$A/bin", "B, C, D");
+    expect_references("A=1\nB='${A}'\nC=\"\\${A}\"\nD=$2b$AB\nE=1 # ${A}\nF=${", NULL);
+    expect_references("{\"A\": \"${B}\"}", NULL);
+    expect_references("A=${B}\nno assignment", NULL);
+    char text[512], names[VARIABLE_SET_NAMES_BYTES];
+    (void)snprintf(text, sizeof text, "%0127d=${A}\n%0127d=${A}\nB=${A}", 1, 2);
+    (void)snprintf(names, sizeof names, "%0127d, ...", 1);
+    expect_references(text, names);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(env_files_are_read),
+        cmocka_unit_test(references_are_named_by_the_variables_that_have_them),
         cmocka_unit_test(json_objects_are_read),
         cmocka_unit_test(a_mistake_has_its_line_and_keeps_the_other_variables),
         cmocka_unit_test(names_and_their_number_are_bounded),

@@ -123,7 +123,12 @@ class Secret:
                 dotenv = importlib.import_module("dotenv")
             except ImportError:  # The cluster reads the same syntax, but expands no variables.
                 with open(found, "rb") as file:
-                    return [filename], file.read().strip()
+                    text = file.read().strip()
+                if b"${" in text:
+                    place.note(
+                        f"{at}: to expand ${{NAME}} in {filename}, run: pip install python-dotenv"
+                    )
+                return [filename], text
             return [filename], _as_json(dotenv.dotenv_values(found))[1]
 
         return Secret(read=read)
