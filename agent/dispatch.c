@@ -404,6 +404,11 @@ static void on_probed(void *data, struct id128 instance, uint32_t result)
     agent_core_instance_probed(((struct agent *)data)->core, instance, result);
 }
 
+static void on_listens(void *data, struct id128 instance, struct bytes listeners)
+{
+    agent_core_instance_listens(((struct agent *)data)->core, instance, listeners);
+}
+
 static bool stream_is_settled(void *data, struct id128 invocation, uint32_t attempt)
 {
     return agent_core_stream_is_settled(((struct agent *)data)->core, invocation, attempt);
@@ -836,9 +841,9 @@ struct agent_env dispatch_core(struct agent *a)
 struct instance_table_events dispatch_instances(struct agent *a)
 {
     return (struct instance_table_events){
-        a,       on_ready,  on_parked,  on_ended,       on_result,
-        on_ask,  on_item,   on_credit,  on_stream_lost, stream_is_settled,
-        on_busy, on_probed, on_scraped, on_exited,      on_background};
+        a,          on_ready,  on_parked,      on_ended,          on_result, on_ask,
+        on_item,    on_credit, on_stream_lost, stream_is_settled, on_busy,   on_probed,
+        on_scraped, on_exited, on_background,  on_listens};
 }
 
 struct uplink_events dispatch_uplink(struct agent *a)

@@ -239,6 +239,9 @@ void agent_core_instance_background(struct agent_core *c, uint64_t now_us, struc
                                     uint64_t left_ms);
 /* Passes a result of common/runner/probe_result.h on to the leader. */
 void agent_core_instance_probed(struct agent_core *c, struct id128 instance, uint32_t result);
+/* Tells the leader where a starting server listens (common/function/listeners.h). */
+void agent_core_instance_listens(struct agent_core *c, struct id128 instance,
+                                 struct bytes listeners);
 /* Stops a ready instance after its attempts, as a leader's stop does. Others are ignored. */
 void agent_core_instance_retire(struct agent_core *c, uint64_t now_us, struct id128 instance,
                                 const char *reason);

@@ -9,6 +9,7 @@
 #include "agent/core/allegiance.h"
 #include "agent/core/stopped_calls.h"
 #include "agent/core/surge.h"
+#include "common/function/listeners.h"
 #include "common/mem.h"
 #include "proto/hold_ends.h"
 #include "proto/holds.h"
@@ -85,6 +86,8 @@ struct core_instance {
     enum instance_turn turn;             /* while it starts */
     uint64_t fetch_bytes, fetched_bytes; /* as in instance_report */
     struct name fetch_source;
+    uint8_t listeners[LISTENERS_BYTES_MAX]; /* as in instance_report */
+    uint8_t listeners_size, listeners_reports;
     uint64_t startup_us;
     struct instance_start *start; /* how it was made; NULL: not known */
     struct text *gpus;            /* the devices that it holds; the texts lie behind */

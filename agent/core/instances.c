@@ -48,6 +48,9 @@ void core_instance_report(const struct core_instance *i, struct instance_report 
         .holder = i->holder,
         .background = i->background.is_reported,
     };
+    if (i->state == INSTANCE_STARTING) {
+        out->listeners = bytes_of(i->listeners, i->listeners_size);
+    }
     if (i->start != NULL) {
         out->origin = i->start->origin;
         out->origin_why = i->start->why;
@@ -464,6 +467,22 @@ void agent_core_instance_probed(struct agent_core *c, struct id128 instance, uin
         report.probe = result;
         event_send(c, &report, STATUS_OK);
     }
+}
+
+void agent_core_instance_listens(struct agent_core *c, struct id128 instance,
+                                 struct bytes listeners)
+{
+    struct core_instance *i = core_instance_find(c, instance);
+    if (i == NULL || i->state != INSTANCE_STARTING ||
+        i->listeners_reports == LISTENERS_REPORTS_MAX) {
+        return;
+    }
+    struct listeners ports = listeners_decode(listeners);
+    if (++i->listeners_reports == LISTENERS_REPORTS_MAX) {
+        ports.count = 0; /* No later report could withdraw the ports. */
+    }
+    i->listeners_size = (uint8_t)listeners_encode(&ports, i->listeners).size;
+    instance_event(c, i, STATUS_OK);
 }
 
 void agent_core_instance_turn(struct agent_core *c, uint64_t now_us, struct id128 instance,

@@ -451,6 +451,11 @@ static struct status env_fill(struct spec_parts *p, const struct start *s,
         (void)snprintf(connections, sizeof connections, "%u", f->web_connections);
         TRY(env_add(p, "SKEP_CONNECTIONS", connections, msg));
     }
+    if (f->web_port != 0) {
+        char port[16];
+        (void)snprintf(port, sizeof port, "%u", f->web_port);
+        TRY(env_add(p, "SKEP_WEB_PORT", port, msg));
+    }
     if (f->web && strcmp(f->runtime, "python") == 0) {
         const bool told = f->web_as != NULL && f->web_as[0] != '\0';
         TRY(env_add(p, "SKEP_WEB", told ? f->web_as : "request", msg));
@@ -649,11 +654,12 @@ struct program {
     const char *workdir; /* NULL: the cell's */
 };
 
-/* A server without a program is its image's entry point. */
+/* A server or a command without a program is its image's entry point. */
 static struct program program_of(const struct start *s)
 {
     const struct function_spec *f = s->spec;
-    if (strcmp(f->runtime, "server") != 0) {
+    const bool is_job = strcmp(f->runtime, "command") == 0 && f->command_count == 0;
+    if (strcmp(f->runtime, "server") != 0 && !is_job) {
         return (struct program){f->command, f->command_count, NULL};
     }
     if (f->server_count > 0) {

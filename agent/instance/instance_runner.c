@@ -415,6 +415,8 @@ static void on_frame(void *data, const struct runner_frame *frame)
         ready_take(data, frame->arg, frame->id, frame->status, notice);
     } else if (frame->type == RUNNER_NOT_READY) {
         not_ready_take(i, frame);
+    } else if (frame->type == RUNNER_LISTENERS && i->table->events.listens != NULL) {
+        i->table->events.listens(i->table->events.data, i->id, frame->data);
     } else if (frame->type == RUNNER_RESTORED) {
         restored_take(data, frame);
     } else if (frame->type == RUNNER_PARK) {

@@ -96,6 +96,8 @@ struct instance_table_events {
     void (*exited)(void *data, struct id128 instance, uint32_t code, struct bytes output);
     /* As agent_core_instance_background. May be NULL. */
     void (*background)(void *data, struct id128 instance, uint64_t left_ms);
+    /* As agent_core_instance_listens. May be NULL. */
+    void (*listens)(void *data, struct id128 instance, struct bytes listeners);
 };
 
 /* Texts are borrowed for the life of the module. */

@@ -4,6 +4,7 @@
 #include "cli/deploy/deployment.h"
 #include "cli/deploy/start_report.h"
 #include "common/clock.h"
+#include "common/function/listeners.h"
 
 #include <stdarg.h>
 #include <stdlib.h>
@@ -14,6 +15,7 @@ enum {
     ASK_EVERY_MS = 50,
     ASK_EVERY_MS_MAX = 500,
     TELL_AGAIN_MS = 30000, /* Some CI systems end a job that prints nothing. */
+    PORTS_TELL_MS = 3000,  /* A server may open an internal port shortly before its own. */
     FETCH_TELL_FIRST_MS = 2000,
     FETCH_TELL_AGAIN_MS = 10000,
     REVISION_SHOWN = 12,
@@ -36,6 +38,7 @@ struct waited {
     uint64_t end_ms, told_ms;
     uint64_t forgotten_ms; /* since when a new leader has shown no start after the eviction */
     bool fetch_told;
+    char ports_told[LISTENERS_TEXT_BYTES];
 };
 
 static uint64_t now_ms(void)
@@ -168,8 +171,11 @@ static void starting_note(struct waited *w, const struct record *f)
     if (is_first_start || record_is(f, "start_evicted", "true")) {
         w->end_ms = now_ms() + START_WAIT_MS;
     }
-    if (now_ms() - w->told_ms >= TELL_AGAIN_MS) {
+    const char *ports = record_value(f, "start_ports");
+    const bool has_new_ports = ports[0] != '\0' && strcmp(ports, w->ports_told) != 0;
+    if (now_ms() - w->told_ms >= (has_new_ports ? PORTS_TELL_MS : TELL_AGAIN_MS)) {
         w->told_ms = now_ms();
+        (void)snprintf(w->ports_told, sizeof w->ports_told, "%s", ports);
         start_wait_tell(w->function, "waiting for an instance to become ready; %s%s",
                         why[0] == '\0' ? "see skep logs " : why, why[0] == '\0' ? w->function : "");
     }

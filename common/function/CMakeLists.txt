@@ -7,6 +7,7 @@ skep_library(skep_function
     image_ref.c
     labels.c
     layer_kind.c
+    listeners.c
     remedy.c
     variable_set.c
     web_address.c

@@ -80,7 +80,7 @@ struct status runner_header_read(struct reader *r, struct runner_header *h, stru
     }
     if (read.type == RUNNER_INVOKE_TRACED) {
         read.type = RUNNER_INVOKE;
-    } else if (read.type < RUNNER_READY || read.type > RUNNER_EXITED) {
+    } else if (read.type < RUNNER_READY || read.type > RUNNER_LISTENERS) {
         return status_fail(msg, STATUS_INVALID, "packet has unknown type %u", read.type);
     }
     const unsigned foreign = read.type == RUNNER_INVOKE ? 0 : RUNNER_INVOKE_FLAGS;

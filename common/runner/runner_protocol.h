@@ -65,6 +65,7 @@
  *     with the HTTP status in arg, LIMIT for too large a body, or another error
  *     EXITED    runner -> agent   the entry point of a held instance has exited, which ends the
  *     hold; arg: its exit code; data: the hold's output
+ *     LISTENERS runner -> agent   before READY; data: as in common/function/listeners.h
  *
  * Thread: any; no shared state. */
 #ifndef COMMON_RUNNER_RUNNER_PROTOCOL_H
@@ -112,6 +113,7 @@ enum runner_frame_type {
     RUNNER_BUSY = 15,
     RUNNER_SCRAPE = 16,
     RUNNER_EXITED = 17,
+    RUNNER_LISTENERS = 18,
 };
 enum { RUNNER_ARG_FINAL = 1 }; /* of a RESULT */
 enum { RUNNER_FLAG_FIRST = 1, RUNNER_FLAG_MORE = 2, RUNNER_FLAG_NAMED = 4 };

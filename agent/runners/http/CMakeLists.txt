@@ -14,11 +14,13 @@ add_executable(skep-server-runner
   call_proxy.c
   hook.c
   main.c
+  port_survey.c
   readiness.c
   scrape.c
   start_file.c)
 target_link_libraries(skep-server-runner
-  PRIVATE project_options project_warnings agent_runners agent_runners_api agent_runners_relays)
+  PRIVATE project_options project_warnings agent_runners agent_runners_api agent_runners_relays
+    skep_function)
 set_target_properties(skep-server-runner PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${SKEP_RUNNERS_FOLDER})
 
 # Static, since an image need not have our libc. Sanitizers cannot be linked that way.

@@ -18,6 +18,8 @@
 #include <unistd.h>
 
 #define SOCKET_DEFAULT "/tmp/skep.sock"
+/* It starts a web_server; clients/python/skep/app/library_files.py writes it. */
+#define APPLICATION_PROGRAM "/_skep_start.py"
 
 /* gVisor finishes a loopback handshake on another thread. */
 enum { HANDSHAKE_MS_MAX = 100 };
@@ -110,19 +112,45 @@ static int variable_take(const char *name, int max, int otherwise)
     return value > 0 && value <= max ? (int)value : otherwise;
 }
 
-struct status backend_start(struct backend *b, const char *directory, char **argv,
-                            struct errmsg *msg)
+static bool is_application(char **argv)
 {
-    char number[8], *end;
-    (void)snprintf(number, sizeof number, "%d", BACKEND_PORT_DEFAULT);
+    for (; *argv != NULL; argv++) {
+        const char *name = strrchr(*argv, '/');
+        if (name != NULL && strcmp(name, APPLICATION_PROGRAM) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* With web.port, $PORT belongs to the image, and may name a server behind its proxy. */
+static struct status port_choose(struct backend *b, char **argv, struct errmsg *msg)
+{
+    char number[12], *end;
+    const int declared = variable_take("SKEP_WEB_PORT", UINT16_MAX, 0);
+    const int exposed = variable_take("SKEP_EXPOSED_PORT", UINT16_MAX, 0);
+    (void)snprintf(number, sizeof number, "%d", declared != 0 ? declared : BACKEND_PORT_DEFAULT);
     const char *text = variable_default("PORT", number);
+    if (declared != 0) {
+        b->port = (uint16_t)declared;
+        b->port_key = LISTENERS_WEB_PORT;
+        return status_ok();
+    }
     const unsigned long port = strtoul(text, &end, 10);
     if (*end != '\0' || port == 0 || port > UINT16_MAX) {
         return status_fail(msg, STATUS_INVALID, "env.PORT: \"%.32s\" is not a port number", text);
     }
-    *b = (struct backend){.port = (uint16_t)port,
-                          .socket_path = variable_default("SKEP_SOCKET", SOCKET_DEFAULT)};
-    b->exposed_port = (uint16_t)variable_take("SKEP_EXPOSED_PORT", UINT16_MAX, 0);
+    b->port = (uint16_t)port;
+    b->port_key = is_application(argv) ? LISTENERS_DECORATOR : LISTENERS_ENV;
+    b->exposed_port = (uint16_t)exposed;
+    return status_ok();
+}
+
+struct status backend_start(struct backend *b, const char *directory, char **argv,
+                            struct errmsg *msg)
+{
+    *b = (struct backend){.socket_path = variable_default("SKEP_SOCKET", SOCKET_DEFAULT)};
+    TRY(port_choose(b, argv, msg));
     b->stop_signal = variable_take("SKEP_STOP_SIGNAL", NSIG - 1, SIGTERM);
     if (!image_workdir_enter() && chdir(directory) != 0) {
         return status_fail(msg, STATUS_FAILED, "working directory %.256s: %s", directory,

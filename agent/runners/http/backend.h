@@ -6,6 +6,7 @@
 #ifndef AGENT_RUNNERS_HTTP_BACKEND_H
 #define AGENT_RUNNERS_HTTP_BACKEND_H
 
+#include "common/function/listeners.h"
 #include "common/status.h"
 
 #include <netinet/in.h>
@@ -28,7 +29,8 @@ struct backend {
     pid_t pid; /* also its process group's */
     bool exited;
     int wait_status;
-    uint16_t port;
+    uint16_t port; /* web.port, or else $PORT */
+    enum listeners_key port_key;
     uint16_t exposed_port; /* the image's, or 0 */
     bool uses_exposed;     /* `address` has that port */
     int stop_signal;

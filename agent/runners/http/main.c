@@ -20,6 +20,7 @@
 #include "agent/runners/http/api_urls.h"
 #include "agent/runners/http/call_proxy.h"
 #include "agent/runners/http/hook.h"
+#include "agent/runners/http/port_survey.h"
 #include "agent/runners/http/readiness.h"
 #include "agent/runners/http/relays.h"
 #include "agent/runners/http/scrape.h"
@@ -52,7 +53,7 @@ enum {
     EVENT_SCRAPE,
     EVENT_BEFORE_SNAPSHOT,
     EVENT_AFTER_RESTORE,
-    WAITING_LOG_MS = 3000,
+    SURVEY_EVERY_MS = 1000,
     HOOK_LOOK_MS = 100,
     SETTLE_MS = 100, /* for the server to close the connections of before_snapshot */
     /* A restored server may fail web.ready for this part of startup_timeout. Requests wait
@@ -252,13 +253,31 @@ static bool server_is_ready(struct runner *r)
            start_file_state() == START_FILE_ABSENT;
 }
 
+/* Tells the agent and the log if the server's other ports have changed. */
+static void listeners_tell(struct runner *r, struct listeners now)
+{
+    struct listeners *before = &r->readiness.elsewhere;
+    if ((now.count == 0 && before->count == 0) || memcmp(&now, before, sizeof now) == 0) {
+        return;
+    }
+    *before = now;
+    uint8_t data[LISTENERS_BYTES_MAX];
+    frame_send(
+        r, &(struct runner_frame){.type = RUNNER_LISTENERS, .data = listeners_encode(&now, data)});
+    if (now.count > 0) {
+        char text[LISTENERS_TEXT_BYTES];
+        listeners_describe(&now, text);
+        channel_log("skep-runner: %s", text);
+    }
+}
+
 /* False: the server has exited, or the runner is to. */
 static bool server_wait(struct runner *r)
 {
     struct readiness *probe = &r->readiness;
     readiness_init(probe, &r->backend, getenv("SKEP_READY"), wants_snapshot(),
                    (struct readiness_events){r, on_not_ready, start_is_over, on_wait});
-    for (bool logged = false; !start_is_over(r);) {
+    for (uint64_t survey_ms = SURVEY_EVERY_MS; !start_is_over(r);) {
         const enum start_file_state state = start_file_state();
         r->parks_itself = state == START_FILE_PARKED && wants_snapshot();
         if (r->parks_itself || server_is_ready(r)) {
@@ -266,16 +285,11 @@ static bool server_wait(struct runner *r)
         }
         if (state != START_FILE_ABSENT) {
             readiness_note(probe, STILL_STARTING_TEXT);
-        } else if (!logged && !probe->listened && readiness_waited_ms(probe) >= WAITING_LOG_MS) {
-            logged = true;
-            char exposed[32] = "";
-            if (r->backend.exposed_port != 0) {
-                (void)snprintf(exposed, sizeof exposed, ", the image's port %u",
-                               r->backend.exposed_port);
-            }
-            channel_log("skep-runner: waiting for the server to listen on $PORT (%u)%s or "
-                        "$SKEP_SOCKET; if it has a fixed port, set env.PORT to that port",
-                        r->backend.port, exposed);
+        } else if (probe->listened) {
+            listeners_tell(r, (struct listeners){.count = 0});
+        } else if (readiness_waited_ms(probe) >= survey_ms) {
+            survey_ms = readiness_waited_ms(probe) + SURVEY_EVERY_MS;
+            listeners_tell(r, port_survey(&r->backend, &r->api));
         }
         readiness_pause(probe);
     }
@@ -336,6 +350,7 @@ static bool become_ready(struct runner *r)
     if (!server_wait(r)) {
         return false;
     }
+    r->readiness.elsewhere.count = 0;
     frame_send(r, &(struct runner_frame){.type = RUNNER_READY,
                                          .status = RUNNER_WEB_FEATURES,
                                          .id = RUNNER_VERSION,

@@ -242,14 +242,27 @@ static void close_wait(const struct readiness *r, int fd)
     }
 }
 
-static bool connection_test(struct readiness *r)
+static void closed_port_note(struct readiness *r)
 {
-    AUTO_CLOSE int fd = backend_probe(r->backend);
-    if (fd < 0) {
+    if (r->elsewhere.count > 0) {
+        char text[LISTENERS_TEXT_BYTES];
+        listeners_describe(&r->elsewhere, text);
+        readiness_note(r, text);
+    } else if (r->backend->port_key == LISTENERS_ENV) {
         not_ready(r,
                   "nothing listens on $PORT (%u) or $SKEP_SOCKET; if the server has a fixed port, "
                   "set env.PORT to that port",
                   r->backend->port);
+    } else {
+        not_ready(r, "nothing listens on port %u", r->backend->port);
+    }
+}
+
+static bool connection_test(struct readiness *r)
+{
+    AUTO_CLOSE int fd = backend_probe(r->backend);
+    if (fd < 0) {
+        closed_port_note(r);
         return false;
     }
     r->listened = true;

@@ -31,7 +31,8 @@ struct readiness {
     const char *path; /* NULL: a connection is enough */
     bool needs_success;
     bool for_snapshot;
-    bool listened; /* The server has accepted a connection. */
+    bool listened;              /* The server has accepted a connection. */
+    struct listeners elsewhere; /* The owner keeps this current until then. */
     uint64_t begun_ms;
     uint64_t passed_ms;   /* how long the last successful probe took */
     uint64_t response_ms; /* how long the next request waits for a response */

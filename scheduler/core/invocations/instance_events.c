@@ -205,7 +205,7 @@ void instances_event(struct core *c, struct core_time now, struct node *n,
     instance_health_note_probe(c, now, i, r->probe);
     if (r->state == INSTANCE_STARTING && i->state == INSTANCE_STARTING) {
         i->start_seen_us = now.mono_us;
-        instance_fetch_note(i, now, r);
+        instance_wait_note(i, now, r);
         wave_note_turn(c, i, r->turn);
     } else if (r->state == INSTANCE_READY && i->state == INSTANCE_STARTING) {
         i->state = INSTANCE_READY;

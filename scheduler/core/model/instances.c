@@ -138,9 +138,19 @@ bool instance_has_streams(const struct instance *i)
     return false;
 }
 
-void instance_fetch_note(struct instance *i, struct core_time now, const struct instance_report *r)
+void instance_wait_note(struct instance *i, struct core_time now, const struct instance_report *r)
 {
     fetch_meter_note(&i->fetch, now, r->fetched_bytes, r->fetch_bytes, r->fetch_source);
+    i->listeners = listeners_decode(r->listeners);
+}
+
+bool instance_listeners_explain(const struct instance *i, char out[REASON_BYTES_MAX])
+{
+    if (i->state != INSTANCE_STARTING || i->listeners.count == 0) {
+        return false;
+    }
+    listeners_describe(&i->listeners, out);
+    return true;
 }
 
 bool instance_fetch_explain(const struct instance *i, char *out, size_t out_size)

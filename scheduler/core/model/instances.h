@@ -2,6 +2,7 @@
 #ifndef SCHEDULER_CORE_MODEL_INSTANCES_H
 #define SCHEDULER_CORE_MODEL_INSTANCES_H
 
+#include "common/function/listeners.h"
 #include "scheduler/core/base/parts.h"
 #include "scheduler/core/model/cpu_load.h"
 #include "scheduler/core/model/fetch_meter.h"
@@ -100,12 +101,13 @@ struct instance {
     uint32_t kept_for;      /* enum auto_idle_reason */
     uint64_t kept_until_us; /* 0: not decided */
 
-    uint64_t failed_us;       /* when a release last counted a failure of it */
-    uint64_t withheld_us;     /* when the agent last refused a call for lack of room */
-    uint64_t start_seen_us;   /* when the agent last said that it fetches, waits or starts */
-    uint64_t place_us;        /* of its start: not the agent's part */
-    uint64_t ready_us;        /* when it became ready; 0: not under this leader */
-    struct fetch_meter fetch; /* of the code and images that its start waits for */
+    uint64_t failed_us;         /* when a release last counted a failure of it */
+    uint64_t withheld_us;       /* when the agent last refused a call for lack of room */
+    uint64_t start_seen_us;     /* when the agent last said that it fetches, waits or starts */
+    uint64_t place_us;          /* of its start: not the agent's part */
+    uint64_t ready_us;          /* when it became ready; 0: not under this leader */
+    struct fetch_meter fetch;   /* of the code and images that its start waits for */
+    struct listeners listeners; /* of its server, while it starts */
     struct foreign *foreigners;
     struct builder_owner *owner; /* access/builder_rights.h; NULL: none has called */
     struct fleet_hold *hold;
@@ -181,10 +183,12 @@ void instance_vacate(struct instance *i, bool connection);
 void instance_foreign_add(struct instance *i, const struct attempt_report *r);
 bool instance_foreign_take(struct instance *i, struct id128 invocation, uint32_t attempt);
 void instance_foreign_clear(struct instance *i);
-/* Keeps the progress of the fetch that the instance's start waits for. */
-void instance_fetch_note(struct instance *i, struct core_time now, const struct instance_report *r);
-/* Describes that progress. False: the instance waits for no fetch. */
+/* Keeps what the instance's start waits for: a fetch, or its server's port. */
+void instance_wait_note(struct instance *i, struct core_time now, const struct instance_report *r);
+/* Describes the fetch's progress. False: the instance waits for no fetch. */
 bool instance_fetch_explain(const struct instance *i, char *out, size_t out_size);
+/* Names the other ports of a starting server. False: it has none. */
+bool instance_listeners_explain(const struct instance *i, char out[REASON_BYTES_MAX]);
 /* The function of an instance that runs, or is one of the last that ended; "" of any other. */
 const char *instance_function_name(const struct core *c, struct id128 id);
 /* Those that have ended in a namespace that is deleted are no longer of its name. */

@@ -110,7 +110,7 @@ static void adopt(struct core *c, struct core_time now, struct node *n,
     i->spent = f->hold != HOLD_NONE && i->state == INSTANCE_READY;
     i->key = r->key;
     i->startup_us = r->startup_us;
-    instance_fetch_note(i, now, r);
+    instance_wait_note(i, now, r);
     instance_start_keep(&i->start, r);
     secret_updates_adopt(c, i);
     idle_cpu_adopt(c, i, r->state == INSTANCE_READY && !has_work(r));

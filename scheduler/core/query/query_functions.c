@@ -101,6 +101,12 @@ static void put_start(const struct core *c, struct table *t, const char *name)
     trial_obstacle(c, f, obstacle, sizeof obstacle);
     put(t, "start_why", VALUE_TEXT, obstacle);
     put_fetch(t, f);
+    const struct listeners *listeners = trial_listeners(f);
+    if (listeners != NULL) {
+        char ports[LISTENERS_TEXT_BYTES];
+        listeners_list(listeners, ports);
+        put(t, "start_ports", VALUE_TEXT, ports);
+    }
     /* An absent field after an eviction tells a waiting command that the leader has changed. */
     if (eviction_is_for_current(f) || (f->eviction.is_replaced && state == TRIAL_IDLE)) {
         put_bool(t, "start_evicted", !f->eviction.is_replaced);

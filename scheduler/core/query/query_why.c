@@ -546,6 +546,7 @@ struct status ask_why(const struct core *c, const struct query *q, struct table 
         why_invocation(c, q->name, t);
         why_family(c, q->name, t);
         why_instance(c, q->name, t);
+        why_of_instance(c, q->name, t, instance_listeners_explain);
         why_of_instance(c, q->name, t, instance_size_explain);
         why_of_instance(c, q->name, t, instance_gpu_part_explain);
         why_of_instance(c, q->name, t, instance_throttling_explain);

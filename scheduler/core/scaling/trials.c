@@ -348,6 +348,19 @@ const struct instance *trial_fetching(struct core_time now, const struct functio
     return NULL;
 }
 
+const struct listeners *trial_listeners(const struct function_state *f)
+{
+    if (f->side->ready > 0) {
+        return NULL;
+    }
+    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+        if (i->state == INSTANCE_STARTING && i->listeners.count > 0 && instance_is_current(i)) {
+            return &i->listeners;
+        }
+    }
+    return NULL;
+}
+
 bool trial_fetch_explain(struct core_time now, const struct function_state *f, char *out,
                          size_t out_size)
 {
@@ -365,7 +378,12 @@ void trial_obstacle(const struct core *c, const struct function_state *f, char *
     if (trial_fetch_explain(c->gate.now, f, out, out_size)) {
         return;
     }
-    if (f->pending_us != 0 && f->claim.granted > 0 && eviction_is_awaited(f)) {
+    const struct listeners *listeners = trial_listeners(f);
+    if (listeners != NULL) {
+        char text[LISTENERS_TEXT_BYTES];
+        listeners_describe(listeners, text);
+        (void)snprintf(out, out_size, "%s", text);
+    } else if (f->pending_us != 0 && f->claim.granted > 0 && eviction_is_awaited(f)) {
         (void)snprintf(out, out_size, "the instances that were evicted for it are stopping");
     } else if (f->pending_us != 0) {
         (void)snprintf(out, out_size, "%s", f->pending_why);

@@ -51,6 +51,9 @@ void trial_obstacle(const struct core *c, const struct function_state *f, char *
 /* An instance whose start waits for a fetch, or an old one that serves during a prefetch; NULL:
  * the function's next instance waits for neither. */
 const struct instance *trial_fetching(struct core_time now, const struct function_state *f);
+/* The other ports of a starting server, while the current revision has no ready instance; or NULL.
+ * They last until the next event. */
+const struct listeners *trial_listeners(const struct function_state *f);
 /* Describes that fetch. False: there is none. */
 bool trial_fetch_explain(struct core_time now, const struct function_state *f, char *out,
                          size_t out_size);

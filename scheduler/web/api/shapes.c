@@ -41,7 +41,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
     [SHAPE_FUNCTION_WHOLE] = {.name = "FunctionWhole", .base = SHAPE_FUNCTION,
         TEXTS = "start? start_why? failed_revision? failed_why? serving_revision? rollout? "
                 "trial? trial_why? failed_instance? scale_overrides? url? restart? "
-                "start_notice? snapshot_state? snapshot_why? "
+                "start_notice? start_ports? snapshot_state? snapshot_why? "
                 "stalled? stalled_why? fetch_node? fetch_source? "
                 "restart_why? canary_revision? canary_share? deployed_with? " CALLS_FAIL_TEXTS,
         BOOLS = "calls_fail? start_needs_operator? start_evicted? fetch_ahead?",

@@ -89,6 +89,7 @@ function summary(f) {
   return [
     f.canary_revision && lastRelease(f),
     f.fetch_bytes > 0 && fetchCard(f),
+    f.start_ports && parts.card("Waiting for the server", null, h("p", f.start_why)),
     steps && parts.tiles(series.callsTile(steps), series.durationTile(steps),
       ["Instances", format.count(f.instances), `of at most ${f.effective_max ?? f.scale_max}`,
         `${format.plural(series.total(steps, "cold_starts"), "start")} in ${series.range().text}`],

@@ -19,6 +19,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 APPS = os.path.join(HERE, "web")
 DEADLINE = 30
 READY, INVOKE, RESULT, CANCEL, PARK, RESTORED, STOP, WARM, _, _, ITEM, CREDIT, NOT_READY, BEGUN, BUSY = range(1, 16)
+LISTENERS = 18  # Without a network of its own, a runner also reports the ports of other tests.
 FIRST, MORE, ITEMS, HTTP, OVERFLOWS, INPUT_IN_PARTS = 1, 2, 8, 16, 32, 128
 FEATURES, UPLOADS, CALL_UPLOADS = 7 | 64, 8 | 16, 32 | 16  # Uploads come with input beyond the credit.
 SCRAPES = 128  # of the server runner alone
@@ -89,7 +90,7 @@ class Runner:
             first, data = first or (kind, status, ident, arg), data + packet[HEADER.size :]
             if kind == BUSY:
                 self.busy_ms = arg
-            if kind in (BEGUN, BUSY):
+            if kind in (BEGUN, BUSY, LISTENERS):
                 data, first = b"", None
             elif not flags & MORE:
                 return Frame(*first, data)

@@ -235,7 +235,7 @@ class WebApps(ClusterCase):
         self.addCleanup(self.cluster.skep, "function", "delete", "astray", "--yes")
         self.cluster.skep("spawn", "astray")
         self.addCleanup(self.cluster.skep, "cancel", "--function", "astray")
-        wait_for(lambda: b"if it has a fixed port, set env.PORT" in self.log("astray"), "the log has the advice")
+        wait_for(lambda: b'set env: {PORT: "3000"}' in self.log("astray"), "the log has the advice")
 
     def import_image(self, name, **config):
         busybox = shutil.which("busybox")

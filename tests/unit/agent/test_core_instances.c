@@ -1,3 +1,4 @@
+#include "common/function/listeners.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -424,6 +425,19 @@ static void the_time_for_a_start_counts_from_the_end_of_its_fetch(void **state)
                      "send 1 event i1 STOPPING OK not ready within the startup timeout\nkill i1\n");
 }
 
+static void a_runner_reports_its_listeners_only_so_often(void **state)
+{
+    struct recording *r = *state;
+    const struct listeners ports = {.expected = 80, .count = 1, .ports = {9229}};
+    uint8_t bytes[LISTENERS_BYTES_MAX];
+    receive_start(r, 1, 5, 1, 100, 100);
+    recording_clear(r);
+    for (unsigned i = 0; i <= LISTENERS_REPORTS_MAX; i++) {
+        agent_core_instance_listens(r->core, instance_n(1), listeners_encode(&ports, bytes));
+        recording_expect(r, i < LISTENERS_REPORTS_MAX ? "send 1 event i1 STARTING OK \n" : "");
+    }
+}
+
 static void a_start_whose_fetch_stalls_is_given_back(void **state)
 {
     struct recording *r = *state;
@@ -596,6 +610,7 @@ int main(void)
         LED(a_start_whose_turn_does_not_come_is_given_back),
         LED(the_time_for_a_start_counts_from_the_end_of_its_fetch),
         LED(a_start_whose_fetch_stalls_is_given_back),
+        LED(a_runner_reports_its_listeners_only_so_often),
         LED(a_ready_instance_has_no_startup_timeout),
         LED(a_crash_answers_what_ran_and_names_the_limit),
         LED(a_lack_of_memory_on_the_node_is_not_poison),

@@ -1,5 +1,6 @@
 /* Which revisions have served, where a rollback goes, and what follows when instances do not start
  * or do not last. */
+#include "common/function/listeners.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -423,6 +424,40 @@ static void a_fetch_shows_its_progress_and_outlasts_the_leaders_timeout(void **s
     ask(w, "function", "start=starting start_why=n1 is fetching");
 }
 
+static void the_other_ports_of_a_starting_server_are_named(void **state)
+{
+    struct world *w = *state;
+    user_call(w, 1, 1, "f", "a", 600000);
+    (void)next_start(w, NULL);
+    struct instance_report r = report_n(w, 1, INSTANCE_STARTING);
+    const struct message m = {
+        .type = MESSAGE_INSTANCE_EVENT, .term = WORLD_TERM, .instance_event = {.report = &r}};
+    struct listeners ports = {.expected = 80, .likeliest = 3000, .count = 2, .ports = {3000, 9229}};
+    uint8_t bytes[LISTENERS_BYTES_MAX];
+    r.listeners = listeners_encode(&ports, bytes);
+    core_receive(w->core, w->now, 101, &m);
+    ask(w, "why",
+        "the server listens on ports 3000, 9229, but not yet on $PORT (80); if 3000 is its HTTP "
+        "port, set env: {PORT: \"3000\"}");
+    ask(w, "function", "start=starting start_why=the server listens on ports 3000, 9229");
+    expect_records(w, "start_ports=3000, 9229");
+
+    ports.key = LISTENERS_DECORATOR;
+    r.listeners = listeners_encode(&ports, bytes);
+    core_receive(w->core, w->now, 101, &m);
+    ask(w, "why", "write web_server(3000)");
+
+    ports.likeliest = ports.expected;
+    r.listeners = listeners_encode(&ports, bytes);
+    core_receive(w->core, w->now, 101, &m);
+    ask(w, "why", "listens on port 80, but not on loopback");
+
+    r.listeners.size--;
+    core_receive(w->core, w->now, 101, &m);
+    ask(w, "function", "start=starting");
+    assert_null(strstr(w->records, "listens"));
+}
+
 /* ---- Crash loops ---- */
 
 /* Returns how long the instance's start had to wait. */
@@ -525,6 +560,7 @@ int main(void)
         NEW(a_call_outlives_a_start_that_fails_on_one_node),
         NEW(failures_on_one_node_undo_no_deploy_while_another_is_untried),
         NEW(starts_that_fail_after_a_rotation_name_the_secret),
+        NEW(the_other_ports_of_a_starting_server_are_named),
         NEW(a_fetch_shows_its_progress_and_outlasts_the_leaders_timeout),
         NEW(a_crash_loop_backs_off_until_an_instance_lasts),
         NEW(a_call_does_not_wait_for_the_backoff_of_a_crash_loop),

@@ -18,6 +18,7 @@ from .arguments import Arguments
 _WAIT_S = 60.0
 _POLL_S = 0.1
 _TELL_S = 30.0  # Some CI systems end a job that prints nothing.
+_TELL_PORTS_S = 3.0
 _ADOPTION_S = 5.0  # for a new leader to learn of an instance that is starting
 _REVISION_SHOWN = 12
 _LOG_LINES = 40
@@ -171,6 +172,7 @@ def _makes_progress(row: Row) -> bool:
 def _await_revision(function: str) -> int:
     wait = _Wait(function)
     revision, eviction, told_at = "", _Eviction(), time.monotonic()
+    told_ports = ""
     for row in wait:
         revision = revision or row["revision"]
         eviction.note(row)
@@ -179,8 +181,10 @@ def _await_revision(function: str) -> int:
             return _tell_end(wait, revision, row, eviction)
         if _makes_progress(row):
             wait.extend()
-        if time.monotonic() - told_at >= _TELL_S:
-            told_at = time.monotonic()
+        ports = row.get("start_ports", "")
+        has_new_ports = ports not in ("", told_ports)
+        if time.monotonic() - told_at >= (_TELL_PORTS_S if has_new_ports else _TELL_S):
+            told_at, told_ports = time.monotonic(), ports
             why = row["start_why"] or f"see skep logs {function}"
             wait.tell(f"waiting for an instance to become ready; {why}")
     if wait.has_timed_out:
