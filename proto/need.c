@@ -18,6 +18,7 @@
 enum { NAMESPACES_SINCE = 5, INTERNET_SINCE = 9, LOGIN_URL_SINCE = 15 };
 enum { DEFAULT_EGRESS_SINCE = 20, BATCH_AT_URL_SINCE = 20 };
 enum { EXERCISE_OUTCOME_SINCE = 20, EXERCISE_CHANGE_LAST_OF_7 = 7 };
+enum { ENTRY_POINT_JOB_SINCE = 21 };
 enum { SIZES_BY_GPUS_SINCE = 21, SIZES_OMITTED_ALL_OF_20 = (1 << 10) - 1 };
 
 /* The versions of the settings that do harm if a leader of an earlier build ignores them. */
@@ -129,6 +130,16 @@ static inline void need_sizes(enum part part, const void *m, struct need *n)
     }
 }
 
+/* An earlier scheduler refuses a command without words. */
+static inline void need_job(enum part part, const void *m, struct need *n)
+{
+    const struct function_spec *spec = part == PART_function_spec ? m : NULL;
+    if (spec != NULL && spec->command_count == 0 && IS_SET_STR(spec->image) &&
+        IS_SET_STR(spec->runtime) && strcmp(spec->runtime, "command") == 0) {
+        note(n, ENTRY_POINT_JOB_SINCE, "an image's entry point as a job");
+    }
+}
+
 /* THIS is the walker's own type. */
 #define SINCE_NOTE_F(kind, type, field, since, name)                                               \
     if ((int)PART_##type == (int)THIS && has_##type##_##field(m)) {                                \
@@ -155,6 +166,7 @@ static inline void need_sizes(enum part part, const void *m, struct need *n)
         need_egress(PART_##type, m, n);                                                            \
         need_exercise(PART_##type, m, n);                                                          \
         need_batch(PART_##type, m, n);                                                             \
+        need_job(PART_##type, m, n);                                                               \
         need_sizes(PART_##type, m, n);                                                             \
         SINCE_FIELDS(SINCE_NOTE_F, SINCE_NOTE_L)                                                   \
         FIELDS_##type(ROW_WALK_F, ROW_WALK_L, ROW_WALK_M)                                          \

@@ -325,6 +325,7 @@ static struct status request_plan(struct step_planning *p, json_t *taken, struct
         member_set(args, spec->build_args[i].key, json_text(spec->build_args[i].value));
     }
     member_set(f.request, "args", args);
+    member_set(f.request, "context", json_text(spec->build_context));
     struct status s = build_context_describe(p->deployment, f.request, p->msg);
     s = status_is_ok(s) ? stages_plan(&f, list) : s;
     json_decref(f.request);

@@ -26,7 +26,8 @@ bool build_context_replaces_code(const struct function_spec *spec)
 /* ---- .dockerignore ---- */
 
 struct context_rules {
-    char file[PATH_MAX]; /* relative to the directory; empty: there is none */
+    char file[PATH_MAX];    /* relative to the directory; empty: there is none */
+    char context[PATH_MAX]; /* what the rules are relative to: empty, or a path with a slash */
     struct ignore rules;
     struct ignore parents; /* the directories below which a path may be included again */
 };
@@ -64,7 +65,8 @@ static struct status path_add(struct context_rules *r, bool includes, struct byt
     return rule_add(&r->rules, includes ? "!" : "", path, "/**");
 }
 
-static struct status line_add(struct context_rules *r, char *line)
+/* base: the directory that the rule is relative to, as in context_rules. */
+static struct status line_add(struct context_rules *r, const char *base, char *line)
 {
     for (size_t size = strlen(line); size > 0 && strchr(BLANKS, line[size - 1]) != NULL;) {
         line[--size] = '\0';
@@ -72,12 +74,16 @@ static struct status line_add(struct context_rules *r, char *line)
     line += strspn(line, BLANKS);
     const bool includes = line[0] == '!';
     line += includes;
-    struct buffer path = {0};
+    struct buffer path = {0}, whole = {0};
     struct status s = pattern_translate(line + strspn(line, BLANKS), &path);
     if (status_is_ok(s) && path.size > 0) {
-        s = path_add(r, includes, bytes_of(path.data, path.size));
+        s = buffer_printf(&whole, "/%s%.*s", base, (int)path.size - 1, (char *)path.data + 1);
+    }
+    if (status_is_ok(s) && path.size > 0) {
+        s = path_add(r, includes, bytes_of(whole.data, whole.size));
     }
     buffer_close(&path);
+    buffer_close(&whole);
     return s;
 }
 
@@ -85,9 +91,11 @@ static struct status line_add(struct context_rules *r, char *line)
 static struct status text_add(struct context_rules *r, const char *dockerfile, struct buffer *text,
                               struct errmsg *msg)
 {
+    const size_t own_size = text->size;
     TRY(buffer_printf(text, "\n!%s\n!%s%c", dockerfile, r->file, '\0'));
     for (char *rest = (char *)text->data, *line; (line = strsep(&rest, "\r\n")) != NULL;) {
-        if (line[0] != '#' && !status_is_ok(line_add(r, line))) {
+        const bool is_own = line <= (char *)text->data + own_size;
+        if (line[0] != '#' && !status_is_ok(line_add(r, is_own ? r->context : "", line))) {
             return status_fail(msg, STATUS_INVALID, "%s: the rule %.40s is too long", r->file,
                                line);
         }
@@ -100,9 +108,12 @@ static struct status rules_load(struct context_rules *r, const char *folder,
 {
     char path[2 * PATH_MAX];
     bool found = false;
+    if (spec_has_context(spec) && strcmp(spec->build_context, ".") != 0) {
+        (void)snprintf(r->context, sizeof r->context, "%s/", spec->build_context);
+    }
     for (int i = 0; i < 2 && !found && spec_has_dockerfile(spec); i++) {
-        (void)snprintf(r->file, sizeof r->file, "%s" DOCKERIGNORE,
-                       i == 0 ? spec->build_from + strlen("./") : "");
+        (void)snprintf(r->file, sizeof r->file, "%.1024s" DOCKERIGNORE,
+                       i == 0 ? spec->build_from + strlen("./") : r->context);
         (void)snprintf(path, sizeof path, "%s/%s", folder, r->file);
         found = access(path, F_OK) == 0;
     }

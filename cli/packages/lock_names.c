@@ -44,6 +44,7 @@ static bool origins_equal(const struct function_spec *x, const struct function_s
 {
     bool same = strcmp(x->build_from, y->build_from) == 0 &&
                 strcmp(x->build_target, y->build_target) == 0 &&
+                strcmp(x->build_context, y->build_context) == 0 &&
                 x->build_args_count == y->build_args_count;
     for (size_t i = 0; i < x->build_args_count && same; i++) {
         same = strcmp(x->build_args[i].key, y->build_args[i].key) == 0 &&

@@ -42,6 +42,11 @@ bool spec_has_dockerfile(const struct function_spec *spec)
     return spec_is_built(spec) && spec->build_from[0] == '.';
 }
 
+bool spec_has_context(const struct function_spec *spec)
+{
+    return is_set(spec->build_context);
+}
+
 /* ---- Single values ---- */
 
 static struct status line_check(const char *text, struct errmsg *msg)
@@ -130,6 +135,19 @@ struct status build_keys_from_check(const char *text, struct errmsg *msg)
     if (text[0] == '.' && (text[1] != '/' || text[strlen(text) - 1] == '/' || leads_up(text))) {
         return status_fail(msg, STATUS_INVALID,
                            "must be a file inside the function's directory, such as ./Dockerfile");
+    }
+    return line_check(text, msg);
+}
+
+struct status build_keys_context_check(const char *text, struct errmsg *msg)
+{
+    if (text[0] == '/' || text[0] == '~' || leads_up(text)) {
+        return status_fail(msg, STATUS_INVALID,
+                           "must be inside the function's directory, such as ./api; for a larger "
+                           "context, move skep.yaml up");
+    }
+    if (strpbrk(text, "*?[\\") != NULL) {
+        return status_fail(msg, STATUS_INVALID, "must not have any of * ? [ \\");
     }
     return line_check(text, msg);
 }
@@ -259,6 +277,10 @@ struct status build_keys_rules(const struct manifest_checker *c, const struct fu
     if ((spec->build_args_count > 0 || is_set(spec->build_target)) && !spec_has_dockerfile(spec)) {
         (void)snprintf(c->key, MANIFEST_KEY_BYTES, "build.%s",
                        spec->build_args_count > 0 ? "args" : "target");
+        return status_fail(c->msg, STATUS_INVALID, "needs image: ./Dockerfile");
+    }
+    if (spec_has_context(spec) && !spec_has_dockerfile(spec)) {
+        (void)snprintf(c->key, MANIFEST_KEY_BYTES, "build.context");
         return status_fail(c->msg, STATUS_INVALID, "needs image: ./Dockerfile");
     }
     bool has_packages = false;

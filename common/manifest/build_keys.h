@@ -23,10 +23,13 @@ const struct base_release *base_release_find(const char *image);
 
 bool spec_is_built(const struct function_spec *spec);
 bool spec_has_dockerfile(const struct function_spec *spec);
+/* Whether the manifest has build.context: a path without dots or extra slashes, or ".". */
+bool spec_has_context(const struct function_spec *spec);
 
 /* For the key table and its validator. */
 extern const struct manifest_key build_keys_of_step[];
 NODISCARD struct status build_keys_from_check(const char *text, struct errmsg *msg);
+NODISCARD struct status build_keys_context_check(const char *text, struct errmsg *msg);
 NODISCARD struct status build_keys_rules(const struct manifest_checker *c,
                                          const struct function_spec *spec);
 

@@ -221,6 +221,11 @@ static bool has_gpus(const struct function_spec *spec)
     return spec->gpu_count > 0;
 }
 
+static bool has_web_port(const struct function_spec *spec)
+{
+    return spec->web_port != 0;
+}
+
 static bool has_web_metrics(const struct function_spec *spec)
 {
     return spec->web_metrics != NULL && spec->web_metrics[0] != '\0';
@@ -488,7 +493,8 @@ const struct manifest_key manifest_keys[] = {
              "`default`. Each part consists of `a-z 0-9 . _ -` and starts with a letter or digit; "
              "63 bytes in total."},
     {FIELD("runtime", MANIFEST_TEXT, runtime), .check = manifest_runtime_check,
-     .help = "`python` or `c`. Set either `runtime` and `handler`, or `command`, or `server`."},
+     .help = "`python` or `c`. Set either `runtime` and `handler`, or `command`, or `server`. "
+             "Without them, the function runs the entry point of its `image`."},
     {TEXT("handler", handler), .bytes_max = 511, .flags = KEY_STORED_LOOSE,
      .help = "`FILE.py:FUNCTION` or `FILE.py:CLASS.METHOD` for Python, `./PROGRAM` for C."},
     {TEXT("python", python), .bytes_max = 255, .check = interpreter_check,
@@ -526,6 +532,10 @@ const struct manifest_key manifest_keys[] = {
     {LIST("build.args", PAIRS, build_args, 0, 64), .bytes_max = MANIFEST_ENV_VALUE_BYTES_MAX,
      .flags = KEY_SENSITIVE, .check_pair = manifest_env_check,
      .help = "Values for the `ARG` instructions of the Dockerfile."},
+    {TEXT("build.context", build_context), .flags = KEY_ZERO_IS_DEFAULT | KEY_FIELD_OPTIONAL,
+     .bytes_max = PACKAGES_TEXT_BYTES_MAX, .check = build_keys_context_check,
+     .shown_if = spec_has_context, .default_help = "the function's directory",
+     .help = "Subdirectory from which the Dockerfile and the steps copy, such as `./api`."},
     {TEXT("build.target", build_target), .flags = KEY_FIELD_OPTIONAL, .bytes_max = 127,
      .check = ascii_check, .shown_if = spec_has_dockerfile, .default_help = "the last stage",
      .help = "Stage of the Dockerfile that becomes the image."},
@@ -801,6 +811,11 @@ const struct manifest_key manifest_keys[] = {
              "`/health`: a GET of that path gets 2xx, and a server whose path "
              "[keeps failing](../guides/web-apps.md#health) later is replaced. `port`: the server "
              "accepts a connection."},
+    {NUMBER("web.port", web_port, COUNT, 1, UINT16_MAX),
+     .flags = KEY_ZERO_IS_UNSET | KEY_FIELD_OPTIONAL, .shown_if = has_web_port,
+     .default_help = "`$PORT`, or the image's exposed port",
+     .help = "The [port](../guides/images.md#the-port) of a `server` that gets the requests. It "
+             "does not change a `PORT` that the image or `env` sets."},
     {TEXT("web.metrics", web_metrics), .check = web_metrics_check, .bytes_max = WEB_PATH_BYTES_MAX,
      .flags = KEY_ZERO_IS_DEFAULT | KEY_FIELD_OPTIONAL, .shown_if = has_web_metrics,
      .help = "The path at which a `server` has Prometheus metrics, such as `/metrics`. Skep "

@@ -331,6 +331,26 @@ static bool server_resolve(const struct loader *l, struct function_spec *spec)
     return implied;
 }
 
+/* Skep's base images have none. */
+static bool may_have_entry_point(const struct function_spec *spec)
+{
+    for (size_t i = 0; i < spec->build_steps_count; i++) {
+        if (spec->build_steps[i].has_entrypoint || spec->build_steps[i].dockerfile[0] != '\0') {
+            return true;
+        }
+    }
+    return spec->image[0] != '\0' && base_release_find(spec->build_from) == NULL;
+}
+
+/* Without web, an image's entry point runs once for each invocation. */
+static void job_resolve(struct function_spec *spec)
+{
+    const bool has_program = spec->runtime[0] != '\0' || spec->handler[0] != '\0';
+    if (!has_program && !spec->web && may_have_entry_point(spec)) {
+        spec->runtime = "command";
+    }
+}
+
 static bool is_omitted(const struct loader *l, const char *path)
 {
     return yamlkeys_value(l->doc->root, path) == NULL;
@@ -485,6 +505,33 @@ static struct status build_resolve(const struct loader *l, struct function_spec 
     return yamldoc_blame(l->doc, "image", build_keys_from_check(image, l->msg), l->msg);
 }
 
+/* Removes empty parts and dots from build.context. A single dot stays, since it shows that the
+ * author has chosen the function's directory. */
+static struct status context_resolve(const struct loader *l, struct function_spec *spec)
+{
+    if (!spec_has_context(spec) || spec->build_context[0] == '/') {
+        return status_ok(); /* The validator refuses an absolute path. */
+    }
+    char *clean = arena_zalloc(l->arena, strlen(spec->build_context) + 1, 1);
+    if (clean == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
+    size_t used = 0;
+    for (const char *at = spec->build_context; *at != '\0'; at += strspn(at, "/")) {
+        const size_t size = strcspn(at, "/");
+        if (size > 1 || at[0] != '.') {
+            if (used > 0) {
+                clean[used++] = '/';
+            }
+            memcpy(clean + used, at, size);
+            used += size;
+        }
+        at += size;
+    }
+    spec->build_context = used > 0 ? clean : ".";
+    return status_ok();
+}
+
 /* volumes: the step's key of that name, or NULL. */
 static struct status read_only_resolve(const struct loader *l, const struct yamlnode *volumes,
                                        struct step_spec *step)
@@ -568,6 +615,7 @@ static struct status spec_load(const struct loader *l, struct manifest_functions
     TRY(yamlkeys_need_value(l->doc, l->doc->root, "isolation", l->msg));
     TRY(record_load(l, manifest_keys, l->doc->root, spec));
     TRY(build_resolve(l, spec));
+    TRY(context_resolve(l, spec));
     TRY(steps_resolve(l, spec, &m->step_lines[place]));
     TRY(image_resolve(l, spec));
     TRY(runtime_resolve(l, spec));
@@ -575,6 +623,7 @@ static struct status spec_load(const struct loader *l, struct manifest_functions
     TRY(sandbox_resolve(l, spec));
     sections_resolve(l, spec);
     m->concurrency_implied[place] = server_resolve(l, spec);
+    job_resolve(spec);
     m->sizes_omitted[place] = sizes_omitted(l);
     gpu_resolve(l, spec);
     volumes_resolve(l, spec);

@@ -120,6 +120,9 @@ static struct status entry_point_rules(const struct manifest_checker *c,
     if (!command && is(s->handler, "")) {
         return REFUSE(c, "handler", "is missing; the %s runtime needs it", s->runtime);
     }
+    if (command && s->command_count == 0 && !is(s->image, "")) {
+        return status_ok(); /* It runs the image's entry point. */
+    }
     if (command && (s->command_count == 0 || s->command[0].text[0] == '\0')) {
         return REFUSE(c, "command", "the first entry, the program, is empty");
     }
@@ -240,7 +243,7 @@ static struct status web_rules(const struct manifest_checker *c, const struct fu
 {
     if (!s->web && (!is(s->web_as, "") || !is(s->web_login, "") || s->web_hosts_count > 0 ||
                     s->web_paths_count > 0 || s->web_idle_ms != 0 || s->web_affinity ||
-                    s->web_connections != 0)) {
+                    s->web_connections != 0 || s->web_port != 0)) {
         return REFUSE(c, "web", "has keys although the function is no web function");
     }
     if (s->web && (is(s->runtime, "c") || is(s->runtime, "command"))) {
@@ -252,6 +255,9 @@ static struct status web_rules(const struct manifest_checker *c, const struct fu
     if (!is(s->web_ready, "") && !is(s->runtime, "server")) {
         return REFUSE(c, "web.ready",
                       "applies only to a server; a handler is ready once it has loaded");
+    }
+    if (s->web_port != 0 && !is(s->runtime, "server")) {
+        return REFUSE(c, "web.port", "applies only to a server");
     }
     if (!is(s->web_metrics, "") && !is(s->runtime, "server")) {
         return REFUSE(c, "web.metrics", "applies only to a server");

@@ -21,7 +21,7 @@ enum {
 /* Whether anybody may send it HTTP requests: web.login is none. */
 bool spec_is_public(const struct function_spec *spec);
 bool spec_is_server(const struct function_spec *spec);
-/* Whether its server is the entry point of its image. */
+/* Whether its server or command is the entry point of its image. */
 bool spec_runs_entrypoint(const struct function_spec *spec);
 uint64_t spec_web_idle_ms(const struct function_spec *spec);
 /* Returns its path prefixes, of which there is at least one. */

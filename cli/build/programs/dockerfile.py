@@ -44,6 +44,8 @@ MOUNT_KEYS = {"bind": {"source", "from", "rw", "ro"}, "cache": {"id", "sharing",
 MOUNT_ALIASES = {"src": "source", "dst": "target", "destination": "target", "readwrite": "rw", "readonly": "ro"}
 # A deploy writes or reads these. If they were copied, a change of the scaling would repeat steps.
 OWN_FILES = re.compile(r"skep\.yaml|(image|debian)(\.[^/]*)?\.lock")
+# Beside a Dockerfile in a subdirectory, these suggest that the subdirectory is its context.
+PROJECT_FILES = (".dockerignore", "Cargo.toml", "Gemfile", "composer.json", "go.mod", "package.json", "pom.xml", "pyproject.toml", "requirements.txt")
 IMPORT = "build the image with another tool, and use `skep image import`"
 
 
@@ -131,7 +133,12 @@ class Context:
     def __init__(self, request: Json) -> None:
         self.folder, self.entries, self.ignore_file = request["folder"], request["files"], request["ignore"]
         rules = read_rules(self.folder, self.ignore_file)
-        self.index = {entry["path"]: i for i, entry in enumerate(self.entries)}
+        chosen = request.get("context", "")
+        self.base = "" if chosen in ("", ".") else chosen + "/"  # All paths below are relative to it.
+        if self.base and not any(entry["path"] == chosen and stat.S_ISDIR(entry["mode"]) for entry in self.entries):
+            raise Refusal(f"build.context: {chosen} is not a directory, or .skepignore excludes it")
+        self.beside = "" if chosen or "text" in request else posixpath.dirname(request["name"])  # It may be the context that the author means.
+        self.index = {entry["path"][len(self.base):]: i for i, entry in enumerate(self.entries) if entry["path"].startswith(self.base)}
         self.children: dict[str, list[str]] = {}
         self.paths = {"", *select(list(self.index), rules)}
         for path in sorted(self.paths - {""}):
@@ -154,14 +161,23 @@ class Context:
             return [(posixpath.basename(path), real)]
         if not re.search(r"[*?[]", path):
             outside = posixpath.normpath(source).split("/")[0] == ".."
-            raise ValueError(f"{source}: " + ("is outside the function's directory" if outside else
-                                              f"is not in the function's directory, or {self.ignore_file or '.dockerignore'} or .skepignore excludes it")
+            place = f"the context {self.base[:-1]}" if self.base else "the function's directory"
+            if self.is_beside_dockerfile(path):
+                raise ValueError(f"{source}: is not in {place}, but beside the Dockerfile; {self.context_advice()}")
+            raise ValueError(f"{source}: " + (f"is outside {place}" if outside else
+                                              f"is not in {place}, or {self.ignore_file or '.dockerignore'} or .skepignore excludes it")
                              + ("; add the line !.git to .skepignore" if path.split("/")[0] == ".git" else ""))
         found = [("", "")]
         for part in path.replace("[^", "[!").split("/"):
             found = [(name, child if (real := self.resolve(child)) is None else real) for _, parent in found for child in self.children.get(parent, ())
                      if fnmatch.fnmatchcase(name := posixpath.basename(child), part)]
         return found
+
+    def is_beside_dockerfile(self, name: str) -> bool:
+        return bool(self.beside) and os.path.lexists(os.path.join(self.folder, self.beside, name))
+
+    def context_advice(self) -> str:
+        return f"to copy from there, set build: {{context: ./{self.beside}}}"
 
     def is_directory(self, path: str) -> bool:
         return not path or stat.S_ISDIR(self.entries[self.index[path]]["mode"])
@@ -176,14 +192,14 @@ class Context:
         if not self.is_directory(path):
             return [{"file": self.index[path], "name": name}] if select([name], excludes) else []
         top = path + "/" if path else ""
-        return [{"file": self.index[top + each], "skip": len(top.encode())} for each in select([child[len(top):] for child in self.below(path)], excludes)]
+        return [{"file": self.index[top + each], "skip": len((self.base + top).encode())} for each in select([child[len(top):] for child in self.below(path)], excludes)]
 
     def is_archive(self, path: str) -> bool:
         """A builder may have only the name of a large file."""
         import tarfile
         if not path or not stat.S_ISREG(self.entries[self.index[path]]["mode"]):
             return False
-        with contextlib.suppress(EOFError, tarfile.TarError), tarfile.open(os.path.join(self.folder, path)) as archive:
+        with contextlib.suppress(EOFError, tarfile.TarError), tarfile.open(os.path.join(self.folder, self.base, path)) as archive:
             return archive.next() is not None
         return re.search(r"\.(tar(\.(gz|bz2|xz|zst))?|t[gbx]z2?)$", path) is not None
 
@@ -354,6 +370,9 @@ class Stage:
     def from_context(self, sources: list[str], excludes: list[str]) -> Json:
         context = self.plan.context()
         found = [match for source in sources for match in context.find(source)]
+        if any(path == "" for _, path in found) and any(map(context.is_beside_dockerfile, PROJECT_FILES)):
+            note = f"{self.plan.request['name']} copies the whole function's directory, and not {context.beside}; {context.context_advice()}"
+            self.plan.notes += [] if note in self.plan.notes else [note]
         files = [file for name, path in found for file in context.files(name, path, excludes)]
         return {"files": files, "single": len(files) == len(found) == 1 and not context.is_directory(found[0][1])}
 

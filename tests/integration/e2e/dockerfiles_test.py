@@ -122,6 +122,20 @@ class Dockerfiles(ClusterCase):
         self.assertEqual(results[1], results[0])
         self.assertEqual(results[2], results[0])
 
+    def test_a_subdirectory_is_the_context_with_its_own_rules(self) -> None:
+        laptop = Laptop(tempfile.mkdtemp(dir=self.top))
+        laptop.environ["SKEP_CONTEXTS"] = self.cluster.contexts
+        for name, client, options in ("near", self.cluster, []), ("far", self.cluster, ["--remote"]), ("farther", laptop, []):
+            folder, manifest = self.top / name, f"name: {name}\nimage: ./api/Dockerfile\n"
+            write_files(folder, {"skep.yaml": manifest, ".dockerignore": "**/*.py\n", "top.txt": "", "api/.dockerignore": "Dockerfile\n.*\nlib/*.log\n",
+                                 "api/go.mod": "", "api/lib/a.py": "", "api/lib/a.log": "",
+                                 "api/Dockerfile": f"FROM base\nCOPY . /{name}\nCOPY go.mod /{name}/copy\nWORKDIR /{name}\nCMD find . -type f | sort\n"})
+            self.fails(USAGE, "deploy", folder, says=r"go.mod: .* set build: \{context: ./api\}")
+            write_files(folder, {"skep.yaml": manifest + "build: {context: ./api}\n"})
+            subprocess.run(["mkfifo", "api/lib/pipe.log"], cwd=folder, check=True)  # No client can send it.
+            client.skep("deploy", folder, "--no-trial", *options, timeout=SECONDS)
+            self.assertEqual(self.cluster.call(name).split(), [b"./copy", b"./go.mod", b"./lib/a.py"])
+
     def test_init_makes_a_server_whose_context_is_not_its_code(self) -> None:
         folder = self.top / "My Site"
         write_files(folder, {"Dockerfile": 'FROM server\nCOPY page cgi-bin/index.cgi\nEXPOSE 8080\nUSER 0\nRUN rm index.html && chmod +x cgi-bin/*\n'

@@ -5,8 +5,10 @@
 #include "common/manifest/keys.h"
 #include "common/manifest/load.h"
 #include "common/manifest/sizes.h"
+#include "common/manifest/web.h"
 #include "common/mem.h"
 #include "proto/codec.h"
+#include "proto/need.h"
 #include "tests/unit/config/folder.h"
 
 static const char whole[] =
@@ -298,6 +300,33 @@ static void a_server_is_a_web_function(void **state)
     assert_true(m.server_count == 0 && m.concurrency == 1);
     assert_int_equal(parsed("name: f\nruntime: python\nhandler: f.py:f\nweb: {}\n").concurrency,
                      64);
+    arena_close(&arena);
+}
+
+static void an_image_without_a_program_is_a_job(void **state)
+{
+    (void)state;
+    struct function_spec m = parsed("name: f\nimage: report\n");
+    assert_string_equal(m.runtime, "command");
+    assert_true(m.command_count == 0 && spec_runs_entrypoint(&m));
+    assert_int_equal(function_spec_need(&m).version, 21);
+    m = parsed("name: f\nimage: report\ncommand: [date]\n");
+    assert_false(spec_runs_entrypoint(&m));
+    assert_string_equal(parsed("name: f\nbuild: {steps: [{entrypoint: [date]}]}\n").runtime,
+                        "command");
+    arena_close(&arena);
+}
+
+static void a_context_has_one_spelling(void **state)
+{
+    (void)state;
+    const char *const rows[][2] = {{"./api/", "api"}, {"a//./b/.", "a/b"}, {"./", "."}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        char text[128];
+        (void)snprintf(text, sizeof text, "name: f\nimage: ./Dockerfile\nbuild: {context: %s}\n",
+                       rows[i][0]);
+        assert_string_equal(parsed(text).build_context, rows[i][1]);
+    }
     arena_close(&arena);
 }
 
@@ -841,6 +870,8 @@ int main(void)
         cmocka_unit_test(a_command_needs_no_runtime),
         cmocka_unit_test(a_server_has_commands_for_its_snapshot),
         cmocka_unit_test(a_server_is_a_web_function),
+        cmocka_unit_test(an_image_without_a_program_is_a_job),
+        cmocka_unit_test(a_context_has_one_spelling),
         cmocka_unit_test(bounds_themselves_are_allowed),
         cmocka_unit_test(isolation_is_cell_or_gvisor),
         cmocka_unit_test(a_snapshot_is_none_or_memory),

@@ -86,7 +86,7 @@ class Archive:
         self._entries = self._bytes = 0
         if not os.path.isfile(os.path.join(self._root, "skep.yaml")):
             raise skep.Invalid(f"{os.path.join(directory, 'skep.yaml')}: no such file")
-        self._contexts = [ignore.DockerRules(self._root, name) for name in manifest.only_dockerfiles(self._root)]
+        self._contexts = [ignore.DockerRules(self._root, *pair) for pair in manifest.only_dockerfiles(self._root)]
         self._originals: dict[str, int | str] = {}  # the permissions and link targets that the archive does not keep
         data = io.BytesIO()
         with tarfile.open(fileobj=data, mode="w", format=tarfile.GNU_FORMAT, encoding="utf-8", errors="strict") as self._tar:

@@ -78,17 +78,20 @@ def decides(rules: list[Rule], path: str, is_directory: bool) -> Rule | None:
 class DockerRules:
     """The rules of a Dockerfile's .dockerignore, translated as in cli/deploy/build_context.c."""
 
-    def __init__(self, directory: str, dockerfile: str) -> None:
+    def __init__(self, directory: str, dockerfile: str, context: str = "") -> None:
         self._rules: list[Rule] = []
         self._parents: list[Rule] = []  # the directories below which a path may be included again
-        name = next((name for name in (f"{dockerfile}.dockerignore", ".dockerignore") if pathlib.Path(directory, name).is_file()), "")
+        name = next((name for name in (f"{dockerfile}.dockerignore", posixpath.join(context, ".dockerignore")) if pathlib.Path(directory, name).is_file()), "")
         data = pathlib.Path(directory, name).read_bytes() if name else b""
         text = data.decode(json.detect_encoding(data), "replace")
         if "\0" in text:
             raise skep.Invalid(f"{name}: is not a text file in UTF-8 or UTF-16")
-        for line in [*re.split(r"[\r\n]", text), f"!{dockerfile}", f"!{name}"]:
-            if not line.startswith("#"):
-                self._add("!" * line.lstrip().startswith("!"), posixpath.normpath(line.strip().removeprefix("!").lstrip().lstrip("/")))
+        for line in re.split(r"[\r\n]", text):
+            pattern = posixpath.normpath(line.strip().removeprefix("!").lstrip().lstrip("/"))
+            if not line.startswith("#") and pattern != ".":
+                self._add("!" * line.lstrip().startswith("!"), posixpath.join(context, pattern))
+        for needed in filter(None, (dockerfile, name)):
+            self._add("!", posixpath.normpath(needed))
 
     def _add(self, sign: str, pattern: str) -> None:
         path = re.sub(r"/(?=\*\*[^/])", "/**/", f"/{pattern}")

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import codecs
 import pathlib
+import posixpath
 import re
 from collections.abc import Iterator
 
@@ -47,17 +48,24 @@ def _read(directory: str) -> list[tuple[list[str], str]]:
     return list(_scalars(re.sub(r"\r\n?", "\n", text) + "\n"))
 
 
-def only_dockerfiles(directory: str) -> set[str]:
-    """The Dockerfiles of all functions. Empty if a function also gets the directory as its code, as cli/deploy/build_context.c decides."""
-    scalars, images = _read(directory), {}
+def only_dockerfiles(directory: str) -> set[tuple[str, str]]:
+    """The Dockerfiles of all functions, with their contexts.
+
+    Empty if a function also gets the directory as its code, as cli/deploy/build_context.c decides.
+    """
+    scalars, images, contexts = _read(directory), {}, {}
     for above, word in scalars:
         function, keys = (above[1], above[2:]) if above[:1] == ["functions"] and above[1:] else ("", above)
         if keys in (["handler"], ["packages", "npm"]) or (keys == ["packages", "models"] and word.startswith("./")):
             return set()
         if keys == ["image"]:
             images[function] = word
-    used = {images.get(name, images.get("", "")) for name in [word for above, word in scalars if above == ["functions"]] or [""]}
-    return used if all(image.startswith("./") for image in used) else set()
+        if keys == ["build", "context"]:
+            path = posixpath.normpath(word)
+            contexts[function] = "" if path == "." else path
+    names = [word for above, word in scalars if above == ["functions"]] or [""]
+    used = {(images.get(name, images.get("", "")), contexts.get(name, contexts.get("", ""))) for name in names}
+    return used if all(image.startswith("./") for image, _ in used) else set()
 
 
 def namespace(directory: str, given: str | None, function: str | None) -> str:
