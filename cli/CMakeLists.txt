@@ -153,6 +153,8 @@ skep_library(skep_cli
     deploy/deployment.c
     deploy/deployment_set.c
     deploy/image_notes.c
+    deploy/project_path.c
+    deploy/volume_notes.c
     deploy/image_upload.c
     deploy/layer_upload.c
     deploy/remote_deploy.c

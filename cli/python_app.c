@@ -3,6 +3,7 @@
 #include "cli/common/cli.h"
 #include "cli/common/cluster_context.h"
 #include "cli/common/gateway_settings.h"
+#include "cli/deploy/project_path.h"
 #include "cli/dev/dev_web.h"
 #include "cli/parse.h"
 #include "common/mem.h"
@@ -174,6 +175,11 @@ int verb_as_modal(struct cli *cli)
 
 int verb_serve(struct cli *cli)
 {
+    struct errmsg msg = {.text = ""};
+    const struct status s = project_path_check_file(cli_first_arg(cli), &msg);
+    if (!status_is_ok(s)) {
+        return cli_fail(s, msg.text);
+    }
     return cli_usage(
         "%.200s is not a Python file; for a directory, use skep run DIR --port 0 --watch",
         cli_first_arg(cli));

@@ -68,18 +68,25 @@ size_t image_run_text_bytes(const struct image_run *run)
     return bytes;
 }
 
+uint16_t image_run_tcp_port(const struct image_run *run, size_t index)
+{
+    char *end;
+    const unsigned long port = strtoul(run->ports[index].text, &end, 10);
+    const bool is_tcp = *end == '\0' || strcmp(end, "/tcp") == 0;
+    return is_tcp && port <= UINT16_MAX ? (uint16_t)port : 0;
+}
+
 uint16_t image_run_http_port(const struct image_run *run)
 {
     uint16_t last = 0, known = 0;
     bool several = false;
     for (size_t i = 0; i < run->ports_count; i++) {
-        char *end;
-        const unsigned long port = strtoul(run->ports[i].text, &end, 10);
-        if (port == 0 || port > UINT16_MAX || (*end != '\0' && strcmp(end, "/tcp") != 0)) {
+        const uint16_t port = image_run_tcp_port(run, i);
+        if (port == 0) {
             continue;
         }
         several = several || (last != 0 && port != last);
-        last = (uint16_t)port;
+        last = port;
         if (port == IMAGE_PORT_USUAL || (port == PORT_HTTP && known == 0)) {
             known = last;
         }

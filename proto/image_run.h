@@ -32,6 +32,8 @@ NODISCARD struct status image_run_check(const struct image_run *run, size_t coun
 bool image_run_equals(const struct image_run *a, const struct image_run *b);
 size_t image_run_text_bytes(const struct image_run *run);
 
+/* The exposed port at that index; 0: it is not a TCP port. */
+uint16_t image_run_tcp_port(const struct image_run *run, size_t index);
 /* The port on which the image serves HTTP: its only TCP port, or among several 8080, and then 80.
  * Otherwise 0. */
 uint16_t image_run_http_port(const struct image_run *run);

@@ -6,10 +6,8 @@
 #include "cli/packages/base_pull.h"
 #include "common/clock.h"
 #include "common/function/image_ref.h"
-#include "common/hex.h"
 #include "common/manifest/packages.h"
 #include "common/mem.h"
-#include "proto/codec.h"
 
 #include <string.h>
 
@@ -35,17 +33,12 @@ const char *step_image_pin(struct arena *a, const struct image_spec *image)
 static struct status row_decode(struct step_planning *p, const struct record *row,
                                 const struct image_spec **out)
 {
-    const char *hex = record_value(row, "spec");
-    const size_t size = strlen(hex) / 2;
-    uint8_t *bytes = mem_must(arena_alloc(p->arena, size + 1));
-    struct command put;
-    if (!hex_parse(hex, bytes, size, NULL) ||
-        !status_is_ok(command_decode(bytes_of(bytes, size), p->arena, &put, NULL)) ||
-        put.type != COMMAND_IMAGE_PUT) {
+    const struct image_spec *image = deployment_image_decode(row, p->arena);
+    if (image == NULL) {
         return status_fail(p->msg, STATUS_UNSUPPORTED,
                            "the cluster is too old for build steps: upgrade the schedulers");
     }
-    *out = put.command_image_put.spec;
+    *out = image;
     return status_ok();
 }
 

@@ -1,5 +1,6 @@
 #include "cli/commands/verb_init.h"
 
+#include "cli/deploy/project_path.h"
 #include "common/cleanup.h"
 #include "common/file.h"
 #include "common/manifest/load.h"
@@ -61,11 +62,12 @@ static struct status files_create(int folder, const char *name, struct errmsg *m
     const char *dockerfile = first_file(folder, dockerfiles);
     const char *packages = first_file(folder, package_files);
     if (dockerfile != NULL) {
-        (void)snprintf(text, sizeof text,
-                       "name: \"%s\"\nimage: ./%s\n"
-                       "web: {} # The image's entry point serves HTTP.\n"
-                       "# network: {egress: [internet]}\n",
-                       name, dockerfile);
+        (void)snprintf(
+            text, sizeof text,
+            "name: \"%s\"\nimage: ./%s\n"
+            "web: {} # The image's entry point serves HTTP. Without this line, it is a job.\n"
+            "# network: {egress: [internet]}\n",
+            name, dockerfile);
         return file_create(folder, MANIFEST_FILE, text, msg);
     }
     if (packages != NULL) {
@@ -85,10 +87,29 @@ static struct status files_create(int folder, const char *name, struct errmsg *m
     return s;
 }
 
+/* Beside a Compose file alone, a Python greeting is not what the author wants. */
+static struct status compose_tell(int folder, const char *path, struct errmsg *msg)
+{
+    static const char *const own_files[] = {MANIFEST_FILE, HANDLER_FILE, NULL};
+    char compose[NAME_MAX + 1];
+    if (!project_path_find_compose(path, compose)) {
+        return status_ok();
+    }
+    if (first_file(folder, dockerfiles) == NULL && first_file(folder, package_files) == NULL &&
+        first_file(folder, own_files) == NULL) {
+        return status_fail(msg, STATUS_INVALID, "%.100s/%.100s: " COMPOSE_ADVICE, path, compose);
+    }
+    (void)fputs("note: ", stderr);
+    output_text(stderr, compose);
+    (void)fputs(": " COMPOSE_ADVICE "\n", stderr);
+    return status_ok();
+}
+
 static struct status folder_init(const char *path, const char *given, struct errmsg *msg)
 {
     struct name name;
     TRY(given != NULL ? qname_parse("--name", given, strlen(given), &name, msg) : status_ok());
+    TRY(project_path_check_file(path, msg));
     if (mkdir(path, 0777) != 0 && errno != EEXIST) {
         return file_error(msg, "create", path);
     }
@@ -96,6 +117,7 @@ static struct status folder_init(const char *path, const char *given, struct err
     if (folder < 0) {
         return file_error(msg, "open", path);
     }
+    TRY(compose_tell(folder, path, msg));
     if (given == NULL) {
         name_derive(path, &name);
     }

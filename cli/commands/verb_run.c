@@ -9,6 +9,7 @@
 #include "cli/deploy/deploy_plan.h"
 #include "cli/deploy/deployment_set.h"
 #include "cli/deploy/printed.h"
+#include "cli/deploy/project_path.h"
 #include "cli/deploy/source_stamp.h"
 #include "cli/deploy/start_wait.h"
 #include "cli/dev/run_cluster.h"
@@ -501,6 +502,10 @@ int verb_run_folder(struct cli *cli)
     if (port != NULL &&
         (payload_is_streamed(cli) || cli->options.data != NULL || cli->options.timeout != NULL)) {
         return cli_usage("--port makes no call, so it takes no payload and no --timeout");
+    }
+    const struct status named = project_path_check(r.folder, &msg);
+    if (!status_is_ok(named)) {
+        return cli_fail(named, msg.text);
     }
     if (access(path, R_OK) != 0) {
         return cli_fail(

@@ -9,6 +9,7 @@
 #include "cli/deploy/deploy_sizes.h"
 #include "cli/deploy/deployment_set.h"
 #include "cli/deploy/layer_upload.h"
+#include "cli/deploy/project_path.h"
 #include "cli/deploy/reservation.h"
 #include "cli/deploy/space_check.h"
 #include "cli/image/tool_output.h"
@@ -17,6 +18,7 @@
 #include "common/formats/yamldoc.h"
 #include "common/function/image_ref.h"
 #include "common/function/zone.h"
+#include "common/hex.h"
 #include "common/manifest/keys.h"
 #include "common/manifest/load.h"
 #include "common/manifest/packages.h"
@@ -27,6 +29,7 @@
 #include "common/store/image_name.h"
 #include "common/terminal_filter.h"
 #include "common/vuln/package_search.h"
+#include "proto/codec.h"
 #include "proto/need.h"
 #include "proto/nested.h"
 #include "scheduler/state/values/function_spec.h"
@@ -363,6 +366,7 @@ static struct status prepare(struct deployment *d, const char *folder,
     if (used < 0 || (size_t)used >= sizeof path) {
         return status_fail(msg, STATUS_INVALID, "the path of the directory is too long");
     }
+    TRY(project_path_check(folder, msg));
     struct status s = manifest_load(path, &d->arena, &d->manifest, msg);
     if (!status_is_ok(s)) {
         /* A value beyond its limits is as wrong as any other. */
@@ -435,6 +439,20 @@ const struct record *deployment_image_find(const struct deployment *d, const cha
         space_keep(&digest);
     }
     return r.rows_count > 0 ? &r.rows[0] : NULL;
+}
+
+const struct image_spec *deployment_image_decode(const struct record *row, struct arena *a)
+{
+    const char *hex = record_value(row, "spec");
+    const size_t size = strlen(hex) / 2;
+    uint8_t *bytes = mem_must(arena_alloc(a, size + 1));
+    struct command put;
+    if (!hex_parse(hex, bytes, size, NULL) ||
+        !status_is_ok(command_decode(bytes_of(bytes, size), a, &put, NULL)) ||
+        put.type != COMMAND_IMAGE_PUT) {
+        return NULL;
+    }
+    return put.command_image_put.spec;
 }
 
 static bool is_chosen(const struct deployment *d, const char *function)

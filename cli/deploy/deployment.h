@@ -142,6 +142,8 @@ bool deployment_names_by_lists(const struct deployment *d);
  * Resets the arena first. */
 const struct record *deployment_image_find(const struct deployment *d, const char *name,
                                            struct arena *a);
+/* The configuration, in the arena, of a row that was asked for with "spec"; NULL: it has none. */
+const struct image_spec *deployment_image_decode(const struct record *row, struct arena *a);
 /* Warns of each name in `calls` that is neither deployed nor part of this deployment. */
 void deployment_warn_of_callees(const struct deployment *d);
 /* Warns if `skep function scale` overrides values of the manifest. */

@@ -1,9 +1,13 @@
 #include "cli/deploy/image_notes.h"
 
+#include "cli/deploy/volume_notes.h"
+#include "common/function/image_ref.h"
 #include "common/manifest/build_keys.h"
+#include "common/manifest/packages.h"
 #include "common/manifest/root.h"
 #include "proto/image_run.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 static void pin_tell(const struct deployment *d)
@@ -24,10 +28,18 @@ static void pin_tell(const struct deployment *d)
     }
 }
 
-/* The root of packages.debian has no configuration that a new import could add. */
-static void age_tell(const struct deployment *d)
+/* Other roots, such as that of packages.debian, have no configuration that an import could add. A
+ * function may name them without building them, as that of a sandbox from a snapshot does. */
+static bool is_imported(const struct record *image)
 {
-    if (d->spec.packages_debian_count == 0 && !deployment_cluster_is_older(d, IMAGE_RUN_VERSION)) {
+    const char *name = record_value(image, "name"), *slash = strrchr(name, '/');
+    name = slash != NULL ? slash + 1 : name;
+    return !layer_name_is(name) || strcmp(name, PACKAGES_REGISTRY_IMAGE) == 0;
+}
+
+static void age_tell(const struct deployment *d, const struct record *image)
+{
+    if (is_imported(image) && !deployment_cluster_is_older(d, IMAGE_RUN_VERSION)) {
         (void)fprintf(stderr,
                       "warning: %s: an earlier release imported its image, so the image's owners, "
                       "USER, EXPOSE and /app do not apply; import it again with %s\n",
@@ -48,56 +60,110 @@ static void user_tell(const struct deployment *d, const struct record *image)
     }
 }
 
-static bool port_is_set(const struct function_spec *f, const char *image_env)
+static bool manifest_names_port(const struct function_spec *f)
 {
-    bool set =
-        strncmp(image_env, "PORT=", strlen("PORT=")) == 0 || strstr(image_env, " PORT=") != NULL;
     for (size_t i = 0; i < f->env_count; i++) {
-        set = set || strcmp(f->env[i].key, "PORT") == 0;
+        if (strcmp(f->env[i].key, "PORT") == 0) {
+            return true;
+        }
     }
-    return set;
+    return f->web_port != 0;
 }
 
-static void entrypoint_tell(const struct deployment *d, const struct record *image)
+/* 0: the image sets none. */
+static unsigned long port_variable(const struct image_spec *image)
 {
-    const char *ports = record_value(image, "ports");
-    if (record_is(image, "has_app", "true") && !spec_has_dockerfile(&d->spec) &&
-        !spec_code_is_apart(&d->spec)) {
+    for (size_t i = 0; i < image->env_count; i++) {
+        if (strncmp(image->env[i].text, "PORT=", strlen("PORT=")) == 0) {
+            return strtoul(image->env[i].text + strlen("PORT="), NULL, 10);
+        }
+    }
+    return 0;
+}
+
+/* The port that the image most likely serves HTTP on; 0: it exposes no TCP port. */
+static uint16_t exposed_port(const struct image_run *run)
+{
+    uint16_t port = image_run_http_port(run);
+    for (size_t i = 0; i < run->ports_count && port == 0; i++) {
+        port = image_run_tcp_port(run, i);
+    }
+    return port;
+}
+
+/* env.PORT is no cure here: it would move the inner server onto the proxy's port. */
+static void port_tell(const struct deployment *d, const struct image_spec *image)
+{
+    const unsigned long inner = port_variable(image);
+    const uint16_t outer = exposed_port(image->run);
+    if (inner == 0 || outer == 0 || manifest_names_port(&d->spec)) {
+        return;
+    }
+    for (size_t i = 0; i < image->run->ports_count; i++) {
+        if (image_run_tcp_port(image->run, i) == inner) {
+            return;
+        }
+    }
+    (void)fprintf(stderr,
+                  "warning: %s: requests go to its image's PORT, %lu, but the image exposes %u; if "
+                  "they belong there, as with a proxy, set web: {port: %u}\n",
+                  d->spec.name, inner, outer, outer);
+}
+
+static void entrypoint_tell(const struct deployment *d, const struct image_spec *image)
+{
+    if (image->run->has_app && !spec_has_dockerfile(&d->spec) && !spec_code_is_apart(&d->spec)) {
         (void)fprintf(stderr, "%s: /app comes from the image, not from this project's files\n",
                       d->spec.name);
     }
-    if (ports[0] == '\0' && spec_is_built(&d->spec) &&
-        !port_is_set(&d->spec, record_value(image, "env"))) {
+    if (d->spec.web) {
+        port_tell(d, image);
+    } else if (exposed_port(image->run) != 0 && d->spec.schedules_count == 0 &&
+               d->spec.sandbox_max == 0) {
         (void)fprintf(stderr,
-                      "note: %s: its image exposes no port; unless the server listens on "
-                      "$PORT (8080), set env.PORT to its HTTP port\n",
-                      d->spec.name);
+                      "note: %s: it is a job, although its image exposes port %u; if the image is "
+                      "an HTTP server, add web: {}\n",
+                      d->spec.name, exposed_port(image->run));
     }
-    if (ports[0] != '\0' && record_value(image, "http_port")[0] == '\0' &&
-        !port_is_set(&d->spec, record_value(image, "env"))) {
-        (void)fprintf(stderr, "warning: %s: its image exposes ", d->spec.name);
-        output_text(stderr, ports);
-        (void)fputs("; unless the server listens on $PORT, set env.PORT to its HTTP port\n",
-                    stderr);
+}
+
+/* The row has its lists only as texts. NULL: the image has no record of how it is run. */
+static const struct image_spec *config_find(const struct deployment *d, const struct record *row,
+                                            struct arena *a)
+{
+    char pin[NAME_BYTES_MAX + 1 + IMAGE_REF_BYTES];
+    (void)snprintf(pin, sizeof pin, "%s@sha256:%s", record_value(row, "name"),
+                   record_value(row, "digest"));
+    const struct query q = {.what = "image", .name = pin, .after = "spec"};
+    struct records r;
+    struct errmsg ignored = {.text = ""};
+    if (!status_is_ok(cli_records_query(d->client, q, a, &r, &ignored)) || r.rows_count == 0) {
+        return NULL;
     }
+    const struct image_spec *image = deployment_image_decode(r.rows, a);
+    return image != NULL && image->run_count > 0 ? image : NULL;
 }
 
 void image_notes_print(const struct deployment *d)
 {
     pin_tell(d);
-    const bool as_built = spec_runs_image_as_built(&d->spec);
-    if (!as_built && !spec_root_wants_writable(&d->spec)) {
+    if (d->spec.image[0] == '\0') {
         return;
     }
+    const bool as_built = spec_runs_image_as_built(&d->spec);
     struct arena a = {0};
-    const struct record *image = deployment_image_find(d, d->spec.image, &a);
-    if (image != NULL && !record_is(image, "keeps_owners", "true")) {
-        age_tell(d);
-    } else if (image != NULL) {
-        user_tell(d, image);
-        if (as_built) {
+    const struct record *row = deployment_image_find(d, d->spec.image, &a);
+    if (row != NULL && record_is(row, "keeps_owners", "true")) {
+        user_tell(d, row);
+        const struct image_spec *image = config_find(d, row, &a);
+        if (image != NULL && as_built) {
             entrypoint_tell(d, image);
         }
+        if (image != NULL) {
+            volume_notes_print(stderr, &d->spec, image->run, d->of_python);
+        }
+    } else if (row != NULL && (as_built || spec_root_wants_writable(&d->spec))) {
+        age_tell(d, row);
     }
     arena_close(&a);
 }

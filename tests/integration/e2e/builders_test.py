@@ -41,8 +41,8 @@ class Authors(StepCase):
         self.fails(FAILED, "deploy", self.app("steps", "RUN echo $((6 * 7)); exit 3\n"), says=r"42\nskep: .*Dockerfile:2: .*exit code 3")
         self.assertEqual(self.shell("steps", "cat /first /last"), "built\n2")
         self.assertEqual([row["name"] for row in self.cluster.rows("vuln", "inventory") if "skep." in row["name"]], [])
-        server = self.app("steps", "CMD httpd -f -p 8000\n", **{"skep.yaml": "name: steps\nimage: ./Dockerfile\nweb: {}\n"})
-        self.assertIn(b"its image exposes no port", self.cluster.skep("deploy", server, "--at-once").stderr)
+        server = self.app("steps", "VOLUME /data\nCMD httpd -f -p 8000\n", **{"skep.yaml": "name: steps\nimage: ./Dockerfile\nweb: {}\n"})
+        self.assertIn(b"volumes: {/data: {shared: steps-data}}", self.cluster.skep("deploy", server, "--at-once").stderr)
         self.cluster.skep("function", "delete", "steps", "--yes")
 
     def test_an_invoker_can_use_none_of_the_functions_of_a_build(self) -> None:

@@ -5,6 +5,7 @@ A command without code of its own only sends the query or the action of its row 
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable
 from typing import Any
 
@@ -18,6 +19,7 @@ from . import (
     invocations,
     login,
     logs,
+    project_path,
     queries,
     results,
     shell,
@@ -47,6 +49,8 @@ def _as_modal(args: Arguments) -> int:
 
 def _needs_python_file(args: Arguments) -> int:
     """main.py has taken the command lines that name a Python file."""
+    if os.path.isfile(args.name):
+        project_path.check(args.name)
     raise skep.Invalid(f"{args.name} is not a Python file; to deploy a directory, use skep deploy")
 
 

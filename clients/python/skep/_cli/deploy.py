@@ -14,7 +14,7 @@ from typing import Any
 from .. import _client as skep
 from .._caller import waiting
 from .._client.waiting import BLOCKING
-from . import api, archive, console, manifest
+from . import api, archive, console, manifest, project_path
 from .arguments import Arguments
 
 _CUDA_VARIABLE = "CONDA_OVERRIDE_CUDA"
@@ -132,6 +132,7 @@ def _run_once(client: skep.Client, builder: str, words: list[str], pieces: Itera
 def run(args: Arguments) -> int:
     words, variables, needed = _words(args), _variables(args), set[str]()
     directory, with_modules, withholds = args.word(0, "."), False, True
+    project_path.check(directory)
     source = archive.Archive(directory, with_modules, withholds)
     client = api.client()
     builder = api.plain_name(f"{manifest.namespace(directory, args.namespace, args.text('function'))}/skep.deploy")

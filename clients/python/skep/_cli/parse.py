@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterable
 
 from .. import _client as skep
-from . import commands, console, ids, usage
+from . import commands, console, ids, project_path, usage
 from .arguments import Arguments
 from .syntax import Command, Option
 
@@ -30,6 +30,8 @@ def parse(words: list[str]) -> Arguments:
         raise SystemExit(_show_help(usage.of_group(names[0]), wants_help))
 
     command, name_length = _find_command(names)
+    if command.name == "init" and not wants_help:  # The full program cannot help with these.
+        project_path.refuse_compose(names[1] if names[1:] else ".")
     if command.name not in commands.AVAILABLE:
         raise skep.Invalid(usage.needs_full_program(f"skep {command.name}"))
     rest = [word for at, word in enumerate(words) if at not in places[:name_length]]

@@ -1,0 +1,116 @@
+#include "cli/deploy/project_path.h"
+
+#include "common/file.h"
+#include "common/manifest/load.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <fnmatch.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum { HEAD_BYTES = 16 << 10 };
+
+#define COMPOSE_NAMES "@(?(*-)compose|docker-stack)?([.-]*).y?(a)ml"
+#define DOCKERFILE_NAMES "?(*.)@(dockerfile|containerfile)?([.-]*)"
+
+static bool matches(const char *pattern, const char *name)
+{
+    return fnmatch(pattern, name, FNM_EXTMATCH | FNM_CASEFOLD) == 0;
+}
+
+static bool has_file(const char *folder, const char *name)
+{
+    char path[2 * PATH_MAX];
+    (void)snprintf(path, sizeof path, "%s/%s", folder, name);
+    return access(path, F_OK) == 0;
+}
+
+/* The shortest name wins, since the others usually override that file. */
+bool project_path_find_compose(const char *folder, char out[NAME_MAX + 1])
+{
+    out[0] = '\0';
+    DIR *entries = opendir(folder);
+    if (entries == NULL) {
+        return false;
+    }
+    for (const struct dirent *e; (e = readdir(entries)) != NULL;) {
+        const bool is_shorter = out[0] == '\0' || strlen(e->d_name) < strlen(out);
+        if (is_shorter && matches(COMPOSE_NAMES, e->d_name)) {
+            (void)snprintf(out, NAME_MAX + 1, "%s", e->d_name);
+        }
+    }
+    (void)closedir(entries);
+    return out[0] != '\0';
+}
+
+/* docker compose --file takes any name. */
+static bool lists_services(const char *path)
+{
+    static const char key[] = "\nservices:";
+    char head[HEAD_BYTES] = "\n";
+    const ssize_t size = file_read_path(AT_FDCWD, path, O_NONBLOCK, head + 1, sizeof head - 1);
+    return size > 0 && memmem(head, (size_t)size + 1, key, strlen(key)) != NULL;
+}
+
+struct status project_path_check_file(const char *path, struct errmsg *msg)
+{
+    struct stat st;
+    if (stat(path, &st) != 0 || S_ISDIR(st.st_mode)) {
+        return status_ok();
+    }
+    const char *slash = strrchr(path, '/');
+    const char *name = slash != NULL ? slash + 1 : path;
+    char folder[PATH_MAX] = ".";
+    if (slash != NULL) {
+        (void)snprintf(folder, sizeof folder, "%.*s", (int)(slash - path) + (slash == path), path);
+    }
+    if (matches(COMPOSE_NAMES, name) || (matches("*.y?(a)ml", name) && lists_services(path))) {
+        return status_fail(msg, STATUS_INVALID, "%.200s: " COMPOSE_ADVICE, path);
+    }
+    if (matches("*.py", name) && strcmp(strrchr(name, '.'), ".py") != 0) {
+        return status_fail(msg, STATUS_INVALID,
+                           "%.200s: the name of a Python file must end in .py, in lower case; "
+                           "rename it",
+                           path);
+    }
+    if (has_file(folder, MANIFEST_FILE)) {
+        return status_fail(msg, STATUS_INVALID,
+                           "%.200s is a file; name the directory of " MANIFEST_FILE
+                           " instead: %.200s",
+                           path, folder);
+    }
+    if (matches(DOCKERFILE_NAMES, name)) {
+        return status_fail(msg, STATUS_INVALID,
+                           "%.100s needs a " MANIFEST_FILE " with image: ./%.100s; run skep init "
+                           "%.100s, and then skep deploy %.100s",
+                           path, name, folder, folder);
+    }
+    return status_fail(msg, STATUS_INVALID,
+                       "%.200s is neither a directory nor a Python file; a manifest must be "
+                       "named " MANIFEST_FILE ", and skep init writes one",
+                       path);
+}
+
+struct status project_path_check(const char *path, struct errmsg *msg)
+{
+    TRY(project_path_check_file(path, msg));
+    if (has_file(path, MANIFEST_FILE)) {
+        return status_ok();
+    }
+    if (has_file(path, "Dockerfile") || has_file(path, "Containerfile")) {
+        char compose[NAME_MAX + 1];
+        const bool has_compose = project_path_find_compose(path, compose);
+        return status_fail(msg, STATUS_INVALID,
+                           "%.150s has no " MANIFEST_FILE
+                           "%s; to write one for its Dockerfile, run skep init %.150s",
+                           path, has_compose ? ", and Skep does not read Compose files" : "", path);
+    }
+    char compose[NAME_MAX + 1];
+    if (project_path_find_compose(path, compose)) {
+        return status_fail(msg, STATUS_INVALID, "%.100s/%.100s: " COMPOSE_ADVICE, path, compose);
+    }
+    return status_ok();
+}
