@@ -240,8 +240,11 @@ struct status build_read(struct build *b, const char *path, char **text)
     const struct status s = text_file_decode(raw, &decoded);
     char *to = mem_must(arena_zalloc(&b->project->arena, decoded.size + 1, 1));
     for (size_t i = 0, size = 0; i < decoded.size; i++) {
-        if (decoded.data[i] != '\r' || i + 1 == decoded.size || decoded.data[i + 1] != '\n') {
+        const bool lf_follows = i + 1 < decoded.size && decoded.data[i + 1] == '\n';
+        if (decoded.data[i] != '\r') {
             to[size++] = (char)decoded.data[i];
+        } else if (!lf_follows) {
+            to[size++] = '\n';
         }
     }
     buffer_close(&decoded);

@@ -168,7 +168,7 @@ bool build_is_outside(const char *path);
 struct status build_file_fail(struct build *b, const char *path);
 /* A NUL follows the bytes. */
 NODISCARD struct status build_read_raw(struct build *b, const char *path, struct bytes *out);
-/* Gives UTF-8 with LF, also of a file with a byte order mark, CRLF or UTF-16. INVALID. */
+/* Gives UTF-8 with LF, also of a file with a byte order mark, CRLF, CR or UTF-16. INVALID. */
 NODISCARD struct status build_read(struct build *b, const char *path, char **text);
 /* Notes a package that is a path of this machine. A file gives its digest, and a directory makes
  * the build unstable. */

@@ -378,7 +378,8 @@ struct status variable_set_parse(struct bytes text, uint8_t *out, size_t *size, 
     *size = p.size;
     size_t line = 1;
     for (size_t i = 0; i < p.mistake_at; i++) {
-        line += text.data[i] == '\n';
+        const bool lf_follows = i + 1 < text.size && text.data[i + 1] == '\n';
+        line += text.data[i] == '\n' || (text.data[i] == '\r' && !lf_follows);
     }
     return p.mistake == NULL ? status_ok()
                              : status_fail(msg, STATUS_INVALID, "line %zu: %s", line, p.mistake);

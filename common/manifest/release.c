@@ -111,8 +111,9 @@ size_t release_section_cut(uint8_t *text, size_t size)
 {
     size_t kept = 0, content = 0; /* Only comments and empty lines are kept behind `content`. */
     bool inside = false;
+    const char line_end = size > 0 && memchr(text, '\n', size) == NULL ? '\r' : '\n';
     for (size_t at = 0, end; at < size; at = end) {
-        const uint8_t *newline = memchr(text + at, '\n', size - at);
+        const uint8_t *newline = memchr(text + at, line_end, size - at);
         end = newline == NULL ? size : (size_t)(newline - text) + 1;
         const bool continues = text[at] == ' ' || text[at] == '\t' || text[at] == '}';
         const bool neutral = text[at] == '#' || text[at] == '\n' || text[at] == '\r';

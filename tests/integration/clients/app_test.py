@@ -21,6 +21,7 @@ import mock_api
 import skep
 from skep._cli import entry_options
 from skep.app import cluster, deploy_tool, handlers, instance, library_files, local_files, manifest, output, place, sibling_certificate, siblings, values
+from skep.app import python_steps
 
 HERE = pathlib.Path(__file__).resolve().parent
 
@@ -76,6 +77,12 @@ class Images(Case):
         keys = self.keys('image=Image.debian_slim("3.11").pip_install("own", index_url="https://index.example.com").pip_install("six")')
         installs = [step["run"] for step in keys["build"]["steps"] if "requirements.txt" in step.get("run", "")]
         self.assertEqual([("index.example.com" in run, " own " in run) for run in installs], [(True, True), (False, False)])
+
+    def test_a_requirement_continues_behind_any_line_end(self) -> None:
+        path = pathlib.Path(self.folder, "wanted.txt")
+        for end in "\n", "\r\n", "\r":
+            path.write_bytes(f"# first{end}six\\{end}==1.0{end}".encode())
+            self.assertEqual(python_steps._file_lines(mock.Mock(), str(path)), ["six ==1.0"])
 
     def test_a_function_without_an_image_needs_no_build(self):
         self.assertFalse(self.keys("").keys() & {"image", "build", "code"})

@@ -34,6 +34,14 @@ class Requirements(ProjectCase):
         write_files(folder, {"requirements.txt": "stays>=2\n", "requirements.lock": "stays==1.0\n"})
         self.fails(FAILED, "deploy", folder, says="requirements.lock has stays 1.0, but the requirements ask for stays>=2")
 
+    def test_lines_may_end_with_cr_alone(self) -> None:
+        for version in "1.0", "2.0":
+            write_wheel(self.wheels, "held", version)
+        files = {"requirements.txt": "# first\r-r more.txt\r-c limits.txt\r", "more.txt": "# first\rtop \\\r  ==1.0\rheld\r",
+                 "limits.txt": "# first\rheld<2\r"}
+        self.deploy(self.project("returns", "{python: requirements.txt}", files, "import held, top"))
+        self.assertEqual(self.value("returns", "[held.VERSION, top.VERSION]"), ["1.0", "1.0"])
+
     def test_no_path_or_credential_enters_a_lock_file_a_layer_or_the_output(self):
         files = os.path.join(self.cluster.folder, "files")
         for name in ("query", "password", "literal"):

@@ -59,6 +59,7 @@ static void a_mistake_has_its_line_and_keeps_the_other_variables(void **state)
     (void)state;
     expect("A=1\nhush\nB=2", "A=1|B=2|", "line 2: expected NAME=VALUE");
     expect("A='1\n'\nB=\"hush\nC=3", "A=1\n|C=3|", "line 3: a quote is not closed");
+    expect("# keys\rA=1\r\nhush\rB=2", "A=1|B=2|", "line 3: expected NAME=VALUE");
     expect("A='x'hush", "", "line 1: text follows the closing quote");
     expect("=hush", "", "line 1: a name has");
     expect("\nSKEP_NODE=hush", "SKEP_NODE=hush|", "line 2: names that start with SKEP_");

@@ -52,6 +52,7 @@ static void the_section_is_cut_from_the_text(void **state)
         {HEAD "\nrelease: {\n  hold: yes\n}\n\n# kept\nweb: {}\n", HEAD "\n# kept\nweb: {}\n"},
         {"release:\n  steps:\n  - 10%\n  hold: yes\n" HEAD, HEAD},
         {"name: f\r\nrelease:\r\n  hold: yes\r\n# kept\r\n", "name: f\r\n# kept\r\n"},
+        {"release:\r  hold: yes\rname: f\r", "name: f\r"},
         {HEAD "placement:\n  release: 1\n", HEAD "placement:\n  release: 1\n"},
     };
     for (size_t k = 0; k < sizeof cases / sizeof cases[0]; k++) {

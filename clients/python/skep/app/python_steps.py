@@ -83,7 +83,7 @@ def read(step: Step, path: str) -> str:
 
 def _file_lines(step: Step, path: str, depth: int = 0) -> list[str]:
     lines = []
-    for line in re.sub(r"\\\r?\n", " ", read(step, path)).splitlines():
+    for line in re.sub(r"\\(\r\n|\r|\n)", " ", read(step, path)).splitlines():
         line = re.sub(r"(^|\s)#.*", "", line).strip()
         included = _INCLUDE.fullmatch(line)
         if included and "://" not in line and depth < _INCLUDES_MAX:
