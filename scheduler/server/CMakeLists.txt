@@ -21,6 +21,7 @@ skep_library(scheduler_server
     server.c
     session_events.c
     stopping.c
+    webhook_answer.c
     webhook_request.c
     webhooks.c
     archive/audit_files.c

@@ -10,7 +10,7 @@
 
 #define AUTO_BUFFER __attribute__((cleanup(buffer_close)))
 
-enum { CANCEL_CHECK_MS = 50, ANSWER_WORD_BYTES = 48 };
+enum { CANCEL_CHECK_MS = 50 };
 
 /* ---- The body ---- */
 
@@ -80,35 +80,14 @@ struct status webhook_request_body(const struct webhook_post *post, const char *
 
 /* ---- The request ---- */
 
-struct answer {
-    char start[ANSWER_WORD_BYTES];
-    size_t size;
-    bool longer;
-};
-
 /* Ends the transfer once the start of the body is known. */
 static size_t on_answer(char *data, size_t size, size_t count, void *arg)
 {
-    struct answer *a = arg;
-    a->longer = size * count >= sizeof a->start - a->size;
-    if (a->longer) {
-        return 0;
-    }
-    memcpy(a->start + a->size, data, size * count);
-    a->size += size * count;
-    return size * count;
+    return webhook_answer_add(arg, bytes_of(data, size * count)) ? size * count : 0;
 }
 
-/* A body may repeat the URL, so only an error code such as Slack's "no_service" is shown. */
-static const char *answer_word(const struct answer *a, const char *url)
-{
-    return !a->longer && a->start[strspn(a->start, "abcdefghijklmnopqrstuvwxyz_")] == '\0' &&
-                   strstr(url, a->start) == NULL
-               ? a->start
-               : "";
-}
-
-static void request_configure(const struct webhook_request *r, CURL *c, struct answer *answer)
+static void request_configure(const struct webhook_request *r, CURL *c,
+                              struct webhook_answer *answer)
 {
     (void)curl_lib.easy_setopt(c, CURLOPT_URL, r->url);
     (void)curl_lib.easy_setopt(c, CURLOPT_NOSIGNAL, 1L);
@@ -166,7 +145,8 @@ static struct status outcome_describe(CURLcode code, long status, const char *wo
                        curl_lib.easy_strerror(code));
 }
 
-struct status webhook_request_run(const struct webhook_request *r, struct errmsg *msg)
+struct status webhook_request_run(const struct webhook_request *r, struct webhook_answer *answer,
+                                  struct errmsg *msg)
 {
     TRY(curl_lib_load(msg));
     char ca_path[CURL_LIB_CA_PATH_BYTES];
@@ -174,11 +154,10 @@ struct status webhook_request_run(const struct webhook_request *r, struct errmsg
     TRY(r->ca[0] != '\0' ? curl_lib_ca_file(r->ca, &ca_fd, ca_path, msg) : status_ok());
     struct curl_slist *headers = curl_lib.slist_append(NULL, "Content-Type: application/json");
     CURL *c = headers != NULL ? curl_lib.easy_init() : NULL;
-    struct answer answer = {.size = 0};
     CURLcode code = CURLE_OUT_OF_MEMORY;
     long status = 0;
     if (c != NULL) {
-        request_configure(r, c, &answer);
+        request_configure(r, c, answer);
         (void)curl_lib.easy_setopt(c, CURLOPT_HTTPHEADER, headers);
         if (ca_fd >= 0) {
             (void)curl_lib.easy_setopt(c, CURLOPT_CAINFO, ca_path);
@@ -189,5 +168,5 @@ struct status webhook_request_run(const struct webhook_request *r, struct errmsg
         curl_lib.easy_cleanup(c);
     }
     curl_lib.slist_free_all(headers);
-    return outcome_describe(code, status, answer_word(&answer, r->url), msg);
+    return outcome_describe(code, status, webhook_answer_code(answer, r->url), msg);
 }

@@ -6,6 +6,7 @@
 
 #include "common/buffer.h"
 #include "scheduler/core/cluster/webhook_posts.h"
+#include "scheduler/server/webhook_answer.h"
 
 #include <stdatomic.h>
 
@@ -23,7 +24,8 @@ struct webhook_request {
 NODISCARD struct status webhook_request_body(const struct webhook_post *post, const char *cluster,
                                              struct buffer *out);
 /* Blocks until the receiver has answered, and succeeds if the status is 2xx. Either way, msg
- * describes the outcome, without any part of the URL. */
-NODISCARD struct status webhook_request_run(const struct webhook_request *r, struct errmsg *msg);
+ * describes the outcome, without any part of the URL. The body is added to *answer. */
+NODISCARD struct status webhook_request_run(const struct webhook_request *r,
+                                            struct webhook_answer *answer, struct errmsg *msg);
 
 #endif

@@ -3,11 +3,13 @@
 #include "common/log.h"
 #include "common/mem.h"
 #include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/access/gate.h"
 #include "scheduler/server/base/offload.h"
 #include "scheduler/server/base/server_internal.h"
 #include "scheduler/server/members/seals.h"
 #include "scheduler/server/webhook_request.h"
 
+#include <stdio.h>
 #include <string.h>
 
 enum { TESTS_MAX = 4 }; /* in flight */
@@ -17,6 +19,7 @@ struct webhook_job {
     struct webhook_post post;
     struct webhook_request request;
     uint64_t session, number; /* of the request for a test */
+    struct webhook_answer answer;
     struct status status;
     struct errmsg msg;
     struct offload offload;
@@ -26,7 +29,26 @@ struct webhook_job {
 static void on_work(void *data)
 {
     struct webhook_job *job = data;
-    job->status = webhook_request_run(&job->request, &job->msg);
+    job->status = webhook_request_run(&job->request, &job->answer, &job->msg);
+}
+
+/* Any service that the leader reaches can be the receiver, so only an administrator sees a body. */
+static struct errmsg test_outcome(const struct webhook_job *job)
+{
+    struct errmsg outcome = job->msg;
+    char quote[WEBHOOK_ANSWER_BYTES_MAX + 1];
+    webhook_answer_quote(&job->answer, job->request.url, quote);
+    if (quote[0] == '\0' || webhook_answer_code(&job->answer, job->request.url)[0] != '\0') {
+        return outcome;
+    }
+    char *end = outcome.text + strlen(outcome.text);
+    const size_t left = sizeof outcome.text - strlen(outcome.text);
+    if (gate_changes_access(job->server->core, job->session)) {
+        (void)snprintf(end, left, ": %s%s", quote, job->answer.is_cut ? " ..." : "");
+    } else {
+        (void)snprintf(end, left, "; to see its body, you need access.change");
+    }
+    return outcome;
 }
 
 static void job_report(const struct webhook_job *job)
@@ -38,8 +60,11 @@ static void job_report(const struct webhook_job *job)
                  LOG_STR("why", job->msg.text));
     }
     webhook_posts_report(s->core, server_now(s), &job->post, ok ? NULL : job->msg.text);
-    session_reply_detail(s, job->session, job->number, job->status, job->msg.text, 0,
-                         bytes_of(NULL, 0));
+    if (job->post.test) {
+        const struct errmsg outcome = test_outcome(job);
+        session_reply_detail(s, job->session, job->number, job->status, outcome.text, 0,
+                             bytes_of(NULL, 0));
+    }
 }
 
 static void on_done(void *data)

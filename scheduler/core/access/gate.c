@@ -136,14 +136,24 @@ bool gate_reads_audit(const struct core *c, uint64_t peer, const struct access_s
     return (allowed_in(&k, space) & (MAY(ACCESS_READ) | MAY(AUDIT_READ))) != 0;
 }
 
-bool gate_reads_whole_audit(const struct core *c, uint64_t peer)
+static bool peer_may_in_cluster(const struct core *c, uint64_t peer, uint32_t rights)
 {
     const struct peer *p = peer_find(c, peer);
     if (p == NULL) {
         return false;
     }
     const struct asker k = asker_of(c, p);
-    return (allowed_in(&k, &access_cluster) & MAY(AUDIT_READ)) != 0;
+    return (allowed_in(&k, &access_cluster) & rights) != 0;
+}
+
+bool gate_reads_whole_audit(const struct core *c, uint64_t peer)
+{
+    return peer_may_in_cluster(c, peer, MAY(AUDIT_READ));
+}
+
+bool gate_changes_access(const struct core *c, uint64_t peer)
+{
+    return peer_may_in_cluster(c, peer, MAY(ACCESS_CHANGE));
 }
 
 /* Nodes, alerts and metrics name every function, so cluster.read does. */

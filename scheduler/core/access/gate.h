@@ -46,6 +46,8 @@ bool gate_reads_audit(const struct core *c, uint64_t peer, const struct access_s
 bool gate_deploys_namespace(const struct core *c, uint64_t peer, const char *space);
 /* Whether the peer may read the whole audit log. */
 bool gate_reads_whole_audit(const struct core *c, uint64_t peer);
+/* Whether the peer has access.change. */
+bool gate_changes_access(const struct core *c, uint64_t peer);
 /* Whether the peer may learn how the invocation ended. What he may not is unknown to him. */
 bool gate_reads_outcome(const struct core *c, uint64_t peer, const struct job *j);
 /* Whether the user whose message is being handled may read its key and its error, in which its

@@ -31,6 +31,7 @@ if(NOT SKEP_FUZZ)
 endif()
 skep_fuzz(tenant_metrics_fuzz SOURCES tenant_metrics_fuzz.c LINK skep_common CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/tenant_metrics_fuzz)
 skep_fuzz(metrics_merge_fuzz SOURCES metrics_merge_fuzz.c LINK skep_common CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/metrics_merge_fuzz)
+skep_fuzz(webhook_answer_fuzz SOURCES webhook_answer_fuzz.c LINK scheduler_server CORPUS ${corpus}/webhook_answer_fuzz)
 skep_fuzz(series_fuzz SOURCES series_fuzz.c LINK scheduler_core CORPUS ${corpus}/series_fuzz)
 skep_fuzz(log_store_fuzz
   SOURCES log_store_fuzz.c

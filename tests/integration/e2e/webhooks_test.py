@@ -21,7 +21,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if kind == "hangs":
             self.server.ended.wait(60)
             return
-        status, body = {"moved": (307, self.path), "gone": (404, "no_service")}.get(kind, (200, "ok"))
+        refusal = json.dumps({"error": "content is missing", "path": self.path}, indent=1)
+        status, body = {"moved": (307, self.path), "gone": (404, "no_service"), "picky": (400, refusal)}.get(kind, (200, "ok"))
         self.send_response(status)
         self.send_header("Location", "/followed")
         self.send_header("Content-Length", str(len(body)))
@@ -110,6 +111,17 @@ class WebhooksTest(ClusterCase):
         self.assertNotIn(SECRET, self.fails(FAILED, "webhook", "test", says="HTTP 307, and redirects are not followed"))
         self.assertEqual(self.receiver.bodies("followed"), [])
         self.assertEqual(self.states()["alerts"], "failing")
+
+    def test_only_an_administrator_sees_the_body(self) -> None:
+        cluster = self.cluster
+        token = cluster.skep("ca", "token", "--role", "user", "--name", "olga", "--grant", "operator@cluster").stdout
+        cluster.skep("join", "--token-file", "-", "--name", "olga", "--context", "olga", input=token)
+        cluster.skep("context", "use", "dev")
+        self.set("alerts", "picky")
+        self.fails(FAILED, "webhook", "test", says=r'HTTP 400: { "error": "content is missing", "path": "/\*/\*" }')
+        self.fails(FAILED, "webhook", "test", "--context", "olga", says="HTTP 400; to see its body, you need access.change")
+        for listing in "webhook", "alert", "audit":
+            self.assertNotIn(b"content is missing", cluster.skep(listing, "list", "-o", "json").stdout)
 
     def test_the_receivers_certificate_is_verified(self):
         key, certificate = self.path("receiver.key"), self.path("receiver.crt")

@@ -454,6 +454,29 @@ static void the_body_escapes_slacks_markup(void **state)
     buffer_close(&body);
 }
 
+static void quote_expect(const char *body, const char *expected)
+{
+    struct webhook_answer answer = {.size = 0};
+    char quote[WEBHOOK_ANSWER_BYTES_MAX + 1];
+    const bool fits = webhook_answer_add(&answer, bytes_of(body, strlen(body)));
+    assert_int_equal(fits, strlen(body) <= WEBHOOK_ANSWER_BYTES_MAX);
+    webhook_answer_quote(&answer, URL, quote);
+    assert_string_equal(quote, expected);
+}
+
+static void a_quoted_answer_is_one_bounded_line_without_the_url(void **state)
+{
+    char body[WEBHOOK_ANSWER_BYTES_MAX + 2];
+    (void)state;
+    quote_expect("\r\n\033[2Jtoo\tl\xc3\xa4ng\xc2\x9b\xff!\n", "[2Jtoo l\xc3\xa4ng !");
+    quote_expect("no route " URL, "no route *://*.*/*");
+    quote_expect("to=%2Fsecret-path", "to=%*");
+    (void)snprintf(body, sizeof body, "a%*s", WEBHOOK_ANSWER_BYTES_MAX - 1, "end");
+    quote_expect(body, "a end");
+    (void)snprintf(body, sizeof body, "a%*s", WEBHOOK_ANSWER_BYTES_MAX, "secr");
+    quote_expect(body, "a");
+}
+
 /* ---- The state ---- */
 
 static void a_bad_url_is_refused_without_being_repeated(void **state)
@@ -537,6 +560,7 @@ int main(void)
         TEST(blocked_minimums_count_for_their_namespace),
         TEST(a_users_reason_is_not_posted),
         TEST(the_body_escapes_slacks_markup),
+        TEST(a_quoted_answer_is_one_bounded_line_without_the_url),
         TEST(a_bad_url_is_refused_without_being_repeated),
         TEST(a_snapshot_has_gateways_urls_and_posted_alerts),
         TEST(a_paused_url_gets_nothing_until_its_pause_ends),
