@@ -8,6 +8,7 @@
 #include "agent/instance/image_settings.h"
 #include "agent/instance/terminal_limit.h"
 #include "agent/instance/workstation_spec.h"
+#include "agent/runners/command/hub_cache.h"
 #include "agent/runners/runner_args.h"
 #include "common/cleanup.h"
 #include "common/function/manifest_limits.h"
@@ -202,13 +203,18 @@ static bool wants_snapshot(const struct function_spec *f)
     return f->snapshot != NULL && strcmp(f->snapshot, "memory") == 0;
 }
 
+static bool may_replace_hub_cache(const struct function_spec *f, const struct instance_place *place)
+{
+    return manifest_variable(f, "HF_HUB_CACHE") == NULL && has_layer(place, LAYER_MODELS) &&
+           f->builder == BUILDER_NONE;
+}
+
 /* Whether the hub's client may add files to the packaged models, and so needs a writable cache. */
 static bool extends_models(const struct function_spec *f, const struct instance_place *place)
 {
     static const char *const offline_words[] = {"1", "on", "yes", "true"}; /* as the client reads */
     const char *offline = manifest_variable(f, "HF_HUB_OFFLINE");
-    if (offline == NULL || manifest_variable(f, "HF_HUB_CACHE") != NULL ||
-        !has_layer(place, LAYER_MODELS) || f->builder != BUILDER_NONE) {
+    if (offline == NULL || !may_replace_hub_cache(f, place)) {
         return false;
     }
     for (size_t i = 0; i < sizeof offline_words / sizeof offline_words[0]; i++) {
@@ -219,12 +225,21 @@ static bool extends_models(const struct function_spec *f, const struct instance_
     return true;
 }
 
-static const char *hub_cache_of(const struct function_spec *f, const struct instance_place *place)
+static const char *writable_hub_cache(const struct function_spec *f)
 {
-    if (!extends_models(f, place)) {
-        return LAYER_MODELS_FOLDER;
-    }
     return f->disk_bytes > 0 ? SCRATCH_PATH "/huggingface-hub" : "/tmp/huggingface-hub";
+}
+
+/* Returns the image's HF_HUB_CACHE, or "". */
+static const char *image_hub_cache(const struct start *s)
+{
+    static const char prefix[] = "HF_HUB_CACHE=";
+    for (size_t i = 0; i < s->image_env_count; i++) {
+        if (strncmp(s->image_env[i].text, prefix, strlen(prefix)) == 0) {
+            return s->image_env[i].text + strlen(prefix);
+        }
+    }
+    return "";
 }
 
 /* Adds the image's variables, and those for model libraries. A function's models override its
@@ -233,7 +248,11 @@ static const char *hub_cache_of(const struct function_spec *f, const struct inst
 static struct status image_and_hub_env_fill(struct spec_parts *p, const struct start *s,
                                             const struct instance_place *place, struct errmsg *msg)
 {
-    const struct pair cache = {.key = "HF_HUB_CACHE", .value = hub_cache_of(s->spec, place)};
+    const bool extends = extends_models(s->spec, place);
+    const struct pair cache = {.key = "HF_HUB_CACHE",
+                               .value =
+                                   extends ? writable_hub_cache(s->spec) : LAYER_MODELS_FOLDER};
+    const struct pair replaced = {.key = HUB_CACHE_IMAGE_VARIABLE, .value = image_hub_cache(s)};
     const struct pair offline = {.key = "HF_HUB_OFFLINE", .value = "1"};
     const struct pair no_telemetry = {.key = "ORT_DISABLE_TELEMETRY", .value = "1"};
     if (has_layer(place, LAYER_MODELS)) {
@@ -242,6 +261,9 @@ static struct status image_and_hub_env_fill(struct spec_parts *p, const struct s
     }
     if (p->spec.build_step != 0) { /* Each command brings the image's variables. */
         return status_ok();
+    }
+    if (may_replace_hub_cache(s->spec, place) && replaced.value[0] != '\0') {
+        TRY(env_add_missing(p, &replaced, 1, msg));
     }
     TRY(image_env_fill(p, s, msg));
     struct image_variables implied;
@@ -803,8 +825,8 @@ static const char *python_of(const struct function_spec *f, const struct instanc
 static struct status hub_cache_args_fill(struct cell_spec *spec, const char *cache,
                                          char *words[static CELL_ARGS_MAX], struct errmsg *msg)
 {
-    const char *const head[] = {RUNNER_FILES_FOLDER "/skep-command-runner", RUNNER_HUB_CACHE_OPTION,
-                                cache};
+    const char *const head[HUB_CACHE_WORDS] = {RUNNER_FILES_FOLDER "/skep-command-runner",
+                                               RUNNER_HUB_CACHE_OPTION, cache};
     const size_t count = sizeof head / sizeof head[0];
     if (count + spec->args_count > CELL_ARGS_MAX) {
         return status_fail(
@@ -880,8 +902,13 @@ static struct status spec_write(struct spec_parts *p, const struct start *s,
     p->spec.park = place->park;
     struct status status = status_ok();
     char *with_cache[CELL_ARGS_MAX];
-    if (extends_models(s->spec, place) && !by_us) { /* A snapshot has the cache already. */
-        status = hub_cache_args_fill(&p->spec, hub_cache_of(s->spec, place), with_cache, msg);
+    const bool has_image = place->root != NULL && place->root[0] != '\0';
+    /* The image may have models too. A command that is too long for the words runs without them. */
+    const bool joins_models = has_image && may_replace_hub_cache(s->spec, place) &&
+                              p->spec.args_count + HUB_CACHE_WORDS <= CELL_ARGS_MAX;
+    /* A snapshot has the cache already. */
+    if ((joins_models || extends_models(s->spec, place)) && !by_us) {
+        status = hub_cache_args_fill(&p->spec, writable_hub_cache(s->spec), with_cache, msg);
     }
     if (status_is_ok(status)) {
         status = cell_spec_memory(&p->spec, fd, msg);

@@ -8,12 +8,14 @@ import sys
 import tempfile
 import unittest
 
+from buildah import busybox_files
 from builders import BUILD_SECONDS, BuilderCase
 from cluster import FAILED, USAGE, run, wait_for
+from debian_images import write_image
 from host_python import NO_TELEMETRY
 from mirrors import PUBLIC
 from mock_hub import TOKEN, MockHub, Weights
-from projects import ProjectCase, QuietFiles
+from projects import ProjectCase, QuietFiles, write_files
 
 READS = """
 import pathlib
@@ -103,6 +105,20 @@ class Local(ProjectCase):
         self.assertEqual(sorted(path.name for path in folder.glob("*.lock")), ["b.models.lock", "models.lock"])
         self.assertEqual(self.hub.downloads.count("both/one/model.onnx"), 1)
         self.assertEqual([self.value(name, "os.path.exists('/opt/models/models--both--two')") for name in "ab"], [False, True])
+
+    def test_the_images_own_models_are_found_beside_the_packaged_ones(self) -> None:
+        self.hub.commit("team/new", {"config.json": "packaged "})
+        own = {"srv/hub/models--team--old/refs/main": "1", "srv/hub/models--team--old/snapshots/1/config.json": "own ",
+               "srv/hub/models--team--new/refs/main": "2", "srv/hub/models--team--new/snapshots/2/config.json": "outdated "}
+        script = 'cd $HF_HUB_CACHE; for model in models--*; do cat $model/snapshots/$(cat $model/refs/main)/config.json; done; pwd'
+        folder = pathlib.Path(self.cluster.folder, "joins")
+        write_files(folder, {"skep.yaml": f"name: joins\nimage: joins\npackages: {{models: [team/new]}}\ncommand: [sh, -c, '{script}']\n"})
+        both = b"packaged own /tmp/huggingface-hub\n"
+        for variable, expected in ("HF_HOME=/srv", both), ("HF_HUB_CACHE=/srv/hub", both), ("HF_HOME=/var", b"packaged /opt/models\n"):
+            image = write_image(f"{tempfile.mkdtemp(dir=self.cluster.folder)}/image", None, busybox_files(), own, Env=["PATH=/bin", variable])
+            self.cluster.skep("image", "import", "joins", image)
+            self.deploy(folder, self.mock)
+            self.assertEqual(self.cluster.skep("call", "joins").stdout, expected, variable)
 
     def test_without_offline_mode_the_cache_is_writable_and_has_the_models(self) -> None:
         self.hub.commit("team/base", {"model.safetensors": "weights"})
