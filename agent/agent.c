@@ -193,7 +193,7 @@ static struct status open_core(struct agent *a, struct errmsg *msg)
         .interruptible = walls_probe_interruptible(),
         .egress = egress_able(a->egress, &why),
     };
-    root_support_check(a->config, &a->no_writable_root);
+    root_support_check(a->config, a->config->data, &a->no_writable_root);
     config.no_writable_root = a->no_writable_root.text;
     config.id_ranges = config.no_writable_root[0] == '\0' ? a->config->cells_id_ranges_count : 0;
     host_python_version(config.python, sizeof config.python);

@@ -2,8 +2,9 @@ add_subdirectory(common)
 add_subdirectory(filter)
 add_subdirectory(sentry)
 
-# The agent needs only this part.
+# The agent needs only these parts.
 skep_library(cell_shared_disk SOURCES shared_disk.c LINK agent_loop_device skep_common)
+skep_library(cell_overlay SOURCES id_map.c image_overlay.c mount_staging.c LINK agent_layer skep_common)
 
 skep_library(cell_builder
   SOURCES
@@ -13,12 +14,9 @@ skep_library(cell_builder
     confine.c
     gpu_files.c
     hosts_file.c
-    id_map.c
-    image_overlay.c
     launch.c
     layer_stack.c
     mount_point.c
-    mount_staging.c
     namespace_user.c
     plan.c
     restorer_rights.c
@@ -31,7 +29,7 @@ skep_library(cell_builder
     walls.c
     workdir.c
     writable_root.c
-  LINK agent_layer cell_shared_disk cell_parts cell_filter cell_sentry skep_rootfs skep_runner_protocol)
+  LINK agent_layer cell_overlay cell_shared_disk cell_parts cell_filter cell_sentry skep_rootfs skep_runner_protocol)
 
 # Static where it can be: starting it is part of starting a cell, and the dynamic linker would be half of that.
 skep_program(skep-cell SOURCES main.c common/instance_folder.c common/cell_spec.c LINK cell_builder)

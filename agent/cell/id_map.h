@@ -1,6 +1,6 @@
 /* The ID maps of ID-mapped mounts: which host ID stands for which owner on the disk.
  *
- * Thread: the only one of its process, which forks. */
+ * Thread: any; id_map_open forks a child that only waits. */
 #ifndef AGENT_CELL_ID_MAP_H
 #define AGENT_CELL_ID_MAP_H
 

@@ -3,7 +3,8 @@
  * The functions on struct image_overlay work in the working directory of a temporary mount
  * namespace (mount_staging.h). Those that return bool set errno.
  *
- * Thread: the only one of its process. */
+ * Thread: one with its own working directory; the only one of its process for
+ * image_overlay_enter. */
 #ifndef AGENT_CELL_IMAGE_OVERLAY_H
 #define AGENT_CELL_IMAGE_OVERLAY_H
 

@@ -3,7 +3,7 @@
  *
  * Each function fails with false or -1, and errno.
  *
- * Thread: the only one of its process. */
+ * Thread: to enter or leave, the only one of its process. */
 #ifndef AGENT_CELL_MOUNT_STAGING_H
 #define AGENT_CELL_MOUNT_STAGING_H
 

@@ -8,8 +8,9 @@ skep_library(agent_check
     host_image.c
     host_rig.c
     root_support.c
+    root_trial.c
     self_check.c
-  LINK agent_instance agent_isolation agent_egress agent_artifact agent_gpu agent_cell skep_function_files skep_config skep_proto PkgConfig::jansson PkgConfig::libuv
+  LINK agent_instance agent_isolation agent_egress agent_artifact agent_gpu agent_cell cell_overlay skep_function_files skep_config skep_proto PkgConfig::jansson PkgConfig::libuv
     ${CMAKE_DL_LIBS})
 
 add_subdirectory(program)

@@ -32,7 +32,7 @@ static void root_check(struct host_rig *rig)
         host_rig_note(rig, "writable-root", "", HOST_SKIPPED, "no image works");
         return;
     }
-    root_support_check(rig->options->config, &why);
+    root_support_check(rig->options->config, rig->directory, &why);
     const bool offered = why.text[0] == '\0';
     if (offered) {
         const struct check_order order = {

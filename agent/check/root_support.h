@@ -6,10 +6,9 @@
 
 #include "common/config/config.h"
 
-/* Sets `why` to the reason and its remedy if the node cannot, and empties it otherwise. */
-void root_support_check(const struct agent_config *config, struct errmsg *why);
-
-/* Whether a kernel with this release (uname -r) mounts overlays of ID-mapped directories. */
-bool root_support_has_kernel(const char *release);
+/* Sets `why` to the reason and its remedy if the node cannot, and empties it otherwise.
+ * `directory` is on a disk, as for root_trial_run. */
+void root_support_check(const struct agent_config *config, const char *directory,
+                        struct errmsg *why);
 
 #endif

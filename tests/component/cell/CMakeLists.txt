@@ -27,6 +27,7 @@ skep_test(cell_root_test SOURCES root_test.c LINK cell_harness skep_function_fil
 target_compile_definitions(cell_root_test PRIVATE ROOT_GUEST="$<TARGET_FILE:cell_root_guest>")
 add_dependencies(cell_root_test cell_root_guest)
 skep_test(cell_workdir_test SOURCES workdir_test.c LINK cell_builder LABELS sandbox)
+skep_test(cell_root_trial_test SOURCES root_trial_test.c LINK agent_edge LABELS sandbox)
 skep_test(cell_blank_test SOURCES blank_test.c LINK cell_harness agent_edge LABELS sandbox)
 
 # The same for cells made ahead.

@@ -94,7 +94,7 @@ static void files_that_are_not_there_name_nobody(void **state)
     expect(3000, 1000000, NULL);
 }
 
-static void a_writable_root_needs_a_kernel_and_free_ranges(void **state)
+static void a_writable_root_needs_free_ranges(void **state)
 {
     (void)state;
     static const struct {
@@ -103,14 +103,12 @@ static void a_writable_root_needs_a_kernel_and_free_ranges(void **state)
     } rows[] = {{1 << 30, 0, "count is 0"},
                 {0x78000000, 2047, "which volumes use"},
                 {2000000000 - 65535, 1, "overlaps cells.uids"}};
-    assert_false(root_support_has_kernel("5.15.0-91-generic") || root_support_has_kernel("5.4.0"));
-    assert_true(root_support_has_kernel("5.19.0") && root_support_has_kernel("6.1.0-18-amd64"));
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         static struct agent_config config = {.cells_uid_first = 2000000000, .cells_uid_count = 1};
         struct errmsg why = {""};
         config.cells_id_ranges_first = rows[i].first;
         config.cells_id_ranges_count = rows[i].count;
-        root_support_check(&config, &why);
+        root_support_check(&config, "/", &why);
         assert_non_null(strstr(why.text, geteuid() == 0 ? rows[i].why : "run it as root"));
     }
 }
@@ -121,7 +119,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         T(a_range_without_users_is_free),
         T(a_user_a_group_or_a_subordinate_range_is_in_the_way),
-        T(a_writable_root_needs_a_kernel_and_free_ranges),
+        T(a_writable_root_needs_free_ranges),
         T(files_that_are_not_there_name_nobody),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
