@@ -11,6 +11,7 @@
 #include "agent/runners/command/hub_cache.h"
 #include "agent/runners/runner_args.h"
 #include "common/cleanup.h"
+#include "common/function/image_ref.h"
 #include "common/function/manifest_limits.h"
 #include "common/host_programs.h"
 #include "common/manifest/root.h"
@@ -38,7 +39,8 @@ enum { CELL_STOP_MARGIN_MS = 1000, CELL_STOP_MS_LEAST = 5000 };
 enum { MOUNTS_PLAIN = 3 + LAYER_KINDS };
 
 /* Of an image's variables together, so that there is room for the function's. */
-enum { IMAGE_ENV_BYTES_MAX = 32 << 10 };
+enum { IMAGE_ENV_BYTES_MAX = CELL_SPEC_BYTES_MAX / 2 };
+_Static_assert((int)IMAGE_TEXT_BYTES_MAX < (int)CELL_VARIABLE_BYTES_MAX, "a cell takes any ENV");
 
 /* cell_spec's heap parts, of fixed size: filled from the front. */
 struct spec_parts {
@@ -46,7 +48,7 @@ struct spec_parts {
     struct cell_mount *mounts;  /* CELL_MOUNTS_MAX when there are GPUs, MOUNTS_PLAIN otherwise */
     struct cell_mount *devices; /* CELL_DEVICES_MAX, or NULL */
     char *env[CELL_ENV_MAX];
-    char env_text[CELL_ENV_MAX][MANIFEST_ENV_KEY_BYTES_MAX + MANIFEST_ENV_VALUE_BYTES_MAX + 2];
+    char env_text[CELL_ENV_MAX][CELL_VARIABLE_BYTES_MAX]; /* last: only the used ones are wiped */
 };
 
 static bool has_layer(const struct instance_place *place, enum layer_kind kind)
@@ -174,11 +176,17 @@ static struct status image_env_fill(struct spec_parts *p, const struct start *s,
         const char *text = s->image_env[i].text;
         const char *equals = strchr(text, '=');
         const size_t size = strlen(text);
-        if (equals == NULL || equals == text || size > MANIFEST_ENV_VALUE_BYTES_MAX ||
-            size > room || strncmp(text, "HOME=", 5) == 0 || env_is_there(p, text)) {
+        if (equals == NULL || equals == text || strncmp(text, "HOME=", 5) == 0 ||
+            env_is_there(p, text)) {
             continue;
         }
-        char key[MANIFEST_ENV_VALUE_BYTES_MAX + 1];
+        if (size > room) {
+            return status_fail(
+                msg, STATUS_LIMIT,
+                "the image's ENV values exceed %d KiB together; move the long ones into files",
+                IMAGE_ENV_BYTES_MAX >> 10);
+        }
+        char key[CELL_VARIABLE_BYTES_MAX];
         (void)snprintf(key, sizeof key, "%.*s", (int)(equals - text), text);
         TRY(env_add(p, key, equals + 1, msg));
         room -= size;
@@ -939,7 +947,7 @@ struct status instance_files_write(const char *folder, const struct start *s,
     mem_free(p->mounts);
     mem_free(p->spec.layers);
     mem_free(p->devices);
-    mem_wipe(p, sizeof *p);
+    mem_wipe(p, offsetof(struct spec_parts, env_text) + p->spec.env_count * sizeof p->env_text[0]);
     mem_free(p);
     TRY(status);
     TRY(instance_meta_write(folder, meta, msg));

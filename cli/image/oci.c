@@ -77,9 +77,16 @@ static struct status texts_take(const char *where, const json_t *list, struct ar
         if (text == NULL) {
             return status_fail(msg, STATUS_INVALID, "%s: entry %zu is not a string", where, i);
         }
-        if (*count == max || strlen(text) > IMAGE_TEXT_BYTES_MAX) {
-            return status_fail(msg, STATUS_LIMIT, "%s: more than %zu entries, or one over %d bytes",
-                               where, max, IMAGE_TEXT_BYTES_MAX);
+        if (*count == max) {
+            return status_fail(msg, STATUS_LIMIT, "%s: more than %zu entries", where, max);
+        }
+        if (strlen(text) > IMAGE_TEXT_BYTES_MAX) {
+            char name[QUOTE_STRING_BYTES]; /* A variable's value may be a secret. */
+            text_quote(text, strcspn(text, "="), name);
+            return status_fail(
+                msg, STATUS_LIMIT,
+                "%s: \"%s\" has %zu bytes, at most %d are allowed; move the text into a file",
+                where, name, strlen(text), IMAGE_TEXT_BYTES_MAX);
         }
         out[*count] = arena_copy(a, text);
         if (out[(*count)++] == NULL) {

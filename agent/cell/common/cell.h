@@ -79,6 +79,7 @@ enum {
     CELL_ARGS_MAX = 64,
     CELL_ENV_MAX = 320,
     CELL_STRING_BYTES_MAX = 4096,
+    CELL_VARIABLE_BYTES_MAX = 4608, /* an image's longest, and the directories that Skep adds */
     CELL_ETC_BYTES_MAX = 1024,
     CELL_PLATFORM_BYTES_MAX = 16,
     CELL_MOUNTS_MAX = 256,

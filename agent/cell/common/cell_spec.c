@@ -365,14 +365,15 @@ static struct status texts_decode(const struct field *f, const json_t *value, ch
         return status_of(STATUS_NOMEM);
     }
     *out = list; /* Owned by the spec from here on, and closed with it. */
+    const size_t bytes_max = f->kind == FIELD_ENV ? CELL_VARIABLE_BYTES_MAX : CELL_STRING_BYTES_MAX;
     for (size_t i = 0; i < count; i++) {
         const json_t *entry = json_array_get(value, i);
         if (!json_is_string(entry)) {
             return status_fail(msg, STATUS_INVALID, "%s[%zu]: a string is needed", f->key, i);
         }
-        if (json_string_length(entry) >= CELL_STRING_BYTES_MAX) {
-            return status_fail(msg, STATUS_LIMIT, "%s[%zu]: at most %d bytes", f->key, i,
-                               CELL_STRING_BYTES_MAX - 1);
+        if (json_string_length(entry) >= bytes_max) {
+            return status_fail(msg, STATUS_LIMIT, "%s[%zu]: at most %zu bytes", f->key, i,
+                               bytes_max - 1);
         }
         list[i] = mem_strdup(json_string_value(entry));
         if (list[i] == NULL) {

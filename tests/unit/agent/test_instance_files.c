@@ -7,6 +7,7 @@
 
 #include "agent/cell/common/cell.h"
 #include "agent/instance/instance_files.h"
+#include "common/function/image_ref.h"
 #include "common/function/manifest_limits.h"
 #include "common/function/package.h"
 #include "common/mem.h"
@@ -129,7 +130,7 @@ static void a_function_becomes_a_cell(void **state)
 static void variables_of_an_image_have_their_place(void **state)
 {
     (void)state;
-    static char long_text[4096];
+    static char long_text[IMAGE_TEXT_BYTES_MAX + 1];
     memset(long_text, 'a', sizeof long_text - 1);
     long_text[1] = '=';
     struct text texts[] = {{"COLOUR=blue"}, {"PATH=/opt/bin:/bin"}, {"HOME=/root"}, {"EMPTY="},
@@ -149,13 +150,35 @@ static void variables_of_an_image_have_their_place(void **state)
     static const char *const there[] = {
         "COLOUR=red",       "PATH=/opt/bin:/bin", "HOME=/tmp",
         "EMPTY=",           "SKEP_NODE=n1",       "SKEP_MEMORY=67108864",
-        "HF_HUB_OFFLINE=1", "LANG=C.UTF-8",       "NODE_OPTIONS=--max-old-space-size=48"};
+        "HF_HUB_OFFLINE=1", "LANG=C.UTF-8",       "NODE_OPTIONS=--max-old-space-size=48",
+        long_text};
     for (size_t i = 0; i < sizeof there / sizeof there[0]; i++) {
         assert_true(has_env(&cell, there[i]));
     }
     /* With SKEP_FUNCTION, _INSTANCE, _REVISION and _CONCURRENCY. */
     assert_int_equal(cell.env_count, sizeof there / sizeof there[0] + 4);
     cell_spec_close(&cell);
+}
+
+static void variables_of_an_image_beyond_their_total_are_refused(void **state)
+{
+    (void)state;
+    enum { MOST = CELL_SPEC_BYTES_MAX / 2 / IMAGE_TEXT_BYTES_MAX };
+    static char long_texts[MOST + 1][IMAGE_TEXT_BYTES_MAX + 1];
+    struct text texts[MOST + 1];
+    for (unsigned i = 0; i <= MOST; i++) {
+        (void)snprintf(long_texts[i], sizeof long_texts[i], "V%02u=%0*d", i,
+                       IMAGE_TEXT_BYTES_MAX - 4, 0);
+        texts[i].text = long_texts[i];
+    }
+    struct function_spec spec = spec_of("python", "thumb.py:resize");
+    image_env = texts;
+    image_env_count = MOST + 1;
+    assert_int_equal(write_files(&spec, NULL).code, STATUS_LIMIT);
+    image_env_count = MOST;
+    assert_true(status_is_ok(write_files(&spec, NULL)));
+    image_env = NULL;
+    image_env_count = 0;
 }
 
 static void layers_of_a_kind_form_a_stack(void **state)
@@ -444,6 +467,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         T(a_function_becomes_a_cell),
         T(variables_of_an_image_have_their_place),
+        T(variables_of_an_image_beyond_their_total_are_refused),
         T(only_the_facts_are_in_the_folder),
         T(the_seal_of_the_log_is_in_the_specification),
         T(a_restored_sandbox_names_its_program),
