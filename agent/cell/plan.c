@@ -418,6 +418,12 @@ static char **words(struct builder *b, char *const *list, size_t count)
     return out;
 }
 
+/* setcap gives up unless it can raise CAP_SETFCAP. The filter refuses all that it would allow. */
+static uint32_t root_capabilities(const struct cell_spec *spec)
+{
+    return ROOT_CAPABILITIES | (spec->build_step != 0 ? 1U << CAP_SETFCAP : 0);
+}
+
 static void add_ahead(struct builder *b, const struct cell_spec *spec,
                       const struct plan_facts *facts, struct trees *trees)
 {
@@ -440,7 +446,7 @@ static void add_ahead(struct builder *b, const struct cell_spec *spec,
     add(b, (struct step){.kind = STEP_STDIO, .path = "/dev/null"});
     add(b, (struct step){.kind = STEP_SECUREBITS,
                          .value = has_users ? USERS_SECUREBITS : ONE_USER_SECUREBITS});
-    add(b, (struct step){.kind = STEP_BOUNDING, .value = has_users ? ROOT_CAPABILITIES : 0});
+    add(b, (struct step){.kind = STEP_BOUNDING, .value = has_users ? root_capabilities(spec) : 0});
     if (needs(spec, WALL_BIT(LANDLOCK))) {
         add(b, (struct step){.kind = STEP_LANDLOCK_RULES});
         if (spec->writable_root != 0) {
@@ -467,7 +473,7 @@ static void add_credentials(struct builder *b, const struct cell_spec *spec)
     const bool is_root = cell_has_users(spec) && spec->user == 0;
     add(b, (struct step){.kind = STEP_CAPABILITIES,
                          .flags = spec->restore != 0 ? (uint32_t)STEP_RESTORED : 0,
-                         .value = is_root ? ROOT_CAPABILITIES : 0});
+                         .value = is_root ? root_capabilities(spec) : 0});
 }
 
 static bool has_directories(const struct cell_spec *spec)
@@ -565,6 +571,7 @@ static void add_program(struct builder *b, const struct cell_spec *spec)
         (struct step){.kind = STEP_FILTER,
                       .flags = (spec->gpu != 0 ? (uint32_t)STEP_GPU : 0) |
                                (spec->interfaces != 0 ? (uint32_t)STEP_INTERFACES : 0) |
+                               (spec->build_step != 0 ? (uint32_t)STEP_OF_BUILD : 0) |
                                (spec->terminal != 0 ? (uint32_t)STEP_TERMINAL : 0) |
                                (volume_directory_is_written(spec) ? (uint32_t)STEP_NO_SET_ID : 0) |
                                (spec->restore != 0 ? (uint32_t)STEP_RESTORED : 0) |

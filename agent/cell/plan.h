@@ -121,6 +121,7 @@ enum step_flags {
     STEP_NO_LINKS = 512,    /* OPEN_TREE, ATTACH: the path must not contain a symbolic link */
     STEP_NO_SET_ID = 1024,  /* FILTER: with volume_set_id_filter */
     STEP_TERMINAL = 2048,   /* FILTER: as in cell_spec */
+    STEP_OF_BUILD = 4096,   /* FILTER: the cell runs build steps */
 };
 
 /* One name in the cell's root, as the scan of the image (or of the machine) found it. */

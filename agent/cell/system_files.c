@@ -100,8 +100,7 @@ static bool sources_put(int sys)
     for (size_t i = 0; i < MADE_FILES; i++) {
         char path[64];
         (void)snprintf(path, sizeof path, PROC "/%s", made_name(i));
-        (void)snprintf(text, sizeof text, SYSTEM_FILES_SOURCES "/%s", made_name(i));
-        if (symlinkat(text, sys, path) != 0) {
+        if (mknodat(sys, path, S_IFREG | 0644, 0) != 0) { /* The sentry opens it for writing. */
             return false;
         }
     }

@@ -641,6 +641,7 @@ static int do_FILTER(struct builder *b, const struct step *s)
     struct sentry_cell cell = {
         .kind = f->restored ? SENTRY_RESTORED : SENTRY_PLAIN,
         .has_directories = (s->flags & STEP_DIRECTORIES) != 0,
+        .is_step = (s->flags & STEP_OF_BUILD) != 0,
         .cpu_millis = s->cpu_millis,
         .memory_bytes = s->value,
         .own_mounts = b->own_mounts,

@@ -162,6 +162,9 @@ static json_t *capabilities_of(const struct cell_spec *spec)
                       ? json_array()
                       : json_pack("[sssssss]", "CAP_CHOWN", "CAP_DAC_OVERRIDE", "CAP_FOWNER",
                                   "CAP_FSETID", "CAP_KILL", "CAP_SETGID", "CAP_SETUID");
+    if (spec->build_step != 0 && json_array_size(set) > 0) { /* for setcap: see statx_preload.c */
+        (void)json_array_append_new(set, json_string("CAP_SETFCAP"));
+    }
     json_t *all = json_pack("{sO sO s[] sO s[]}", "bounding", set, "effective", set, "inheritable",
                             "permitted", set, "ambient");
     json_decref(set);

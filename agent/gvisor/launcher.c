@@ -15,9 +15,11 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/capability.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -35,13 +37,17 @@ static int not_run(const char *what)
     return EXIT_NOT_RUN;
 }
 
-static void statx_repair(const char *program)
+static bool needs_library(void)
+{
+    struct statx st;
+    const bool is_step = prctl(PR_CAPBSET_READ, CAP_SETFCAP, 0, 0, 0) == 1;
+    return is_step ||
+           (statx(AT_FDCWD, "/", AT_NO_AUTOMOUNT, STATX_TYPE, &st) != 0 && errno == EINVAL);
+}
+
+static void library_preload(const char *program)
 {
     static char list[2 * PATH_MAX];
-    struct statx st;
-    if (statx(AT_FDCWD, "/", AT_NO_AUTOMOUNT, STATX_TYPE, &st) == 0 || errno != EINVAL) {
-        return;
-    }
     const char *own = getenv("LD_PRELOAD");
     (void)snprintf(list, sizeof list, "%s%s%.*s" STATX_LIBRARY, own != NULL ? own : "",
                    own != NULL ? ":" : "", (int)(basename(program) - program) - 1, program);
@@ -62,8 +68,8 @@ int main(int argc, char **argv)
         return not_run("/dev/null");
     }
     const bool has_directory = argc > 2 && strcmp(argv[1], LAUNCHER_DIRECTORY) == 0;
-    if (keeps_ear || has_directory) { /* a workstation, or a writable root */
-        statx_repair(argv[0]);
+    if ((keeps_ear || has_directory) && needs_library()) { /* a workstation, or a writable root */
+        library_preload(argv[0]);
     }
     if (has_directory) {
         if (chdir(argv[2]) != 0) {

@@ -90,7 +90,11 @@ void set_id_gate_serve(struct set_id_gate *g, short events)
     } else if ((events & POLLHUP) != 0) {
         (void)close(fd_steal(&g->fd));
     } else if ((events & POLLIN) != 0 && ioctl(g->fd, SECCOMP_IOCTL_NOTIF_RECV, &call) == 0) {
-        struct seccomp_notif_resp answer = {.id = call.id, .error = -mode_change(g, &call)};
+        const int number = call.data.nr;
+        const bool sets_attribute =
+            number == SYS_setxattr || number == SYS_lsetxattr || number == SYS_fsetxattr;
+        const int error = sets_attribute ? EOPNOTSUPP : mode_change(g, &call);
+        struct seccomp_notif_resp answer = {.id = call.id, .error = -error};
         (void)ioctl(g->fd, SECCOMP_IOCTL_NOTIF_SEND, &answer);
     }
 }

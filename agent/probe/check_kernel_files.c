@@ -22,7 +22,7 @@ static const char *const cell_files[] = {
     "/proc/sys/kernel/@(random/uuid|threads-max|version)",
     "/proc/sys/net/core/somaxconn",
     "/proc/sys/vm/@(max_map_count|overcommit_memory)",
-    "/sys/.skep/@(cpuinfo|meminfo|stat|uptime|vmstat|draft|hosts)",
+    "/sys/.skep/hosts",
     "/sys/devices/system/cpu/@(online|possible|present)",
     NULL,
 };

@@ -2,8 +2,9 @@
  * to a user of the host, and other mounts of that filesystem need not be nosuid. So it sets no
  * set-user-ID or set-group-ID bit, and no extended attribute (file capabilities).
  *
- * A cell's sentry decides about chmod, and allows the bits elsewhere (sentry/set_id.c). Under
- * gVisor the filter binds runsc, which makes these calls for the function. */
+ * A cell's sentry decides about chmod, and allows the bits elsewhere (sentry/set_id.c). It
+ * never sets an attribute (sentry/file_capability.c). Under gVisor the filter binds runsc, which
+ * makes these calls for the function. */
 #include "agent/cell/filter/filter_rules.h"
 #include "agent/cell/filter/filter_table.h"
 
@@ -52,7 +53,7 @@ static struct status set_id_rules(struct filter_rules *r)
     TRY(bit_rules(r, S_ISUID));
     TRY(bit_rules(r, S_ISGID));
     for (size_t i = 0; i < sizeof attributes / sizeof attributes[0]; i++) {
-        TRY(filter_rule(r, SCMP_ACT_ERRNO(EOPNOTSUPP), attributes[i], 0, NULL));
+        TRY(filter_rule(r, SCMP_ACT_NOTIFY, attributes[i], 0, NULL));
     }
     /* Programs fall back to the calls above. The mode of openat2 is behind a pointer. */
     TRY(filter_rule(r, SCMP_ACT_ERRNO(ENOSYS), "fchmodat2", 0, NULL));

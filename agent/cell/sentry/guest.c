@@ -31,6 +31,26 @@ int guest_read(const struct guest *g, uint64_t address, void *out, size_t size)
     return n == (ssize_t)size ? 0 : -EFAULT;
 }
 
+/* The page behind the text may be missing, so no piece crosses the end of a page. */
+int guest_read_text(const struct guest *g, uint64_t address, char *out, size_t size)
+{
+    enum { PIECE_BYTES = 256 };
+    for (size_t done = 0; done < size;) {
+        size_t piece = PIECE_BYTES - (address + done) % PIECE_BYTES;
+        if (piece > size - done) {
+            piece = size - done;
+        }
+        if (guest_read(g, address + done, out + done, piece) != 0) {
+            return -EFAULT;
+        }
+        if (memchr(out + done, '\0', piece) != NULL) {
+            return 0;
+        }
+        done += piece;
+    }
+    return -ENAMETOOLONG;
+}
+
 int guest_write(const struct guest *g, uint64_t address, const void *data, size_t size)
 {
     struct iovec here = {.iov_base = (void *)(uintptr_t)data, .iov_len = size};

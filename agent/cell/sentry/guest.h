@@ -28,6 +28,8 @@ struct guest {
 /* Copies size bytes; -EFAULT unless all are there. */
 int guest_read(const struct guest *g, uint64_t address, void *out, size_t size);
 int guest_write(const struct guest *g, uint64_t address, const void *data, size_t size);
+/* Copies a text with its terminator; also -ENAMETOOLONG. */
+int guest_read_text(const struct guest *g, uint64_t address, char *out, size_t size);
 
 /* Opens /proc/TID/NAME of the machine's /proc: a descriptor. */
 int guest_open_own(const struct guest *g, const char *name, int flags);

@@ -1,12 +1,19 @@
-/* Gives each reader of /proc/meminfo and the other files of made.h the figures of that moment,
- * although the kernel opens the files.
+/* Keeps /proc/meminfo and the other files of made.h at most a second old, although the kernel opens
+ * and reads them. A cell that does not read them costs nothing.
  *
- * The name in /proc is a link to an empty file on which the sentry holds a write lease (fcntl(2)).
- * An open waits until the sentry has put a new empty file at the name, filled the old one, and
- * released it. So an open file never changes, and a cell that does not ask costs nothing. An open
- * with O_NONBLOCK cannot wait, and gets EAGAIN.
+ * Each is a regular file that the sentry rewrites in place:
  *
- * Without a lease, as with fs.leases-enable=0, a file is replaced every second instead.
+ *     LEASED   The sentry holds a write lease (fcntl(2)), so an open waits until the file is AWAKE.
+ *       |  ^   An open with O_NONBLOCK cannot wait, so the filter sends it to the sentry first.
+ *       v  |
+ *     AWAKE    The sentry writes the file every second, until it gets the lease again.
+ *       |  ^
+ *       v  |
+ *     WATCHED  A process keeps the file open, which prevents a lease. Its next use wakes the file,
+ *              but still gets the old figures.
+ *
+ * A file whose text never changes is FINAL after its first write. Without leases, as with
+ * fs.leases-enable=0, the others stay AWAKE.
  *
  * Thread: the sentry's only one. */
 #ifndef AGENT_CELL_SENTRY_LIVE_FILES_H
@@ -14,16 +21,28 @@
 
 #include "agent/cell/sentry/made.h"
 
-struct live_files {
-    int directory_fd;       /* writable; the caller sets it */
-    int signal_fd;          /* readable when an open waits */
-    int leases[MADE_FILES]; /* -1: none */
-    int64_t retry_at_ms;    /* for the files without a lease; INT64_MAX: there is none */
+enum live_state { LIVE_LEASED, LIVE_AWAKE, LIVE_WATCHED, LIVE_FINAL };
+
+struct live_file {
+    int fd;
+    enum live_state state;
+    int64_t due_ms;    /* of the next write, while AWAKE */
+    int64_t wanted_ms; /* when a reader last announced itself */
 };
 
-/* Creates the files, as the sentry's final user and before its filter. False, with errno. */
+struct live_files {
+    int directory_fd; /* writable; the caller sets it */
+    int signal_fd;    /* readable when an open waits */
+    int watch_fd;     /* readable when a WATCHED file is used; -1 until the first one */
+    struct live_file files[MADE_FILES];
+};
+
+/* Takes over the empty files proc/NAME of the directory, as their owner and before the sentry's
+ * filter. False, with errno. */
 bool live_files_open(struct live_files *l);
 /* Serves the files until fd is readable or has ended. False, with errno. */
 bool live_files_serve_until(struct live_files *l, struct made *m, int fd);
+/* Makes the file current, and lets any open of it succeed for at least a second. */
+void live_files_wake(struct live_files *l, struct made *m, size_t file);
 
 #endif

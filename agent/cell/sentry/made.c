@@ -28,6 +28,7 @@ enum {
 /* A file while it is written. */
 struct text {
     int fd;
+    off_t flushed;
     size_t size;
     bool failed;
     char bytes[TEXT_BYTES];
@@ -35,7 +36,8 @@ struct text {
 
 static void flush(struct text *t)
 {
-    t->failed = t->failed || write(t->fd, t->bytes, t->size) != (ssize_t)t->size;
+    t->failed = t->failed || pwrite(t->fd, t->bytes, t->size, t->flushed) != (ssize_t)t->size;
+    t->flushed += (off_t)t->size;
     t->size = 0;
 }
 
@@ -307,12 +309,17 @@ const char *made_name(size_t file)
     return files[file].name;
 }
 
+bool made_is_constant(size_t file)
+{
+    return files[file].make == make_cpuinfo;
+}
+
 bool made_write(struct made *cell, size_t file, int fd)
 {
     struct text t = {.fd = fd};
     files[file].make(&t, cell);
     flush(&t);
-    return !t.failed;
+    return !t.failed && ftruncate(fd, t.flushed) == 0;
 }
 
 uint32_t made_cpus(uint32_t cpu_millis)

@@ -39,7 +39,9 @@ int made_mask(const struct made *cell, uint32_t buffer_bytes, uint64_t out[stati
 
 /* Returns the name in /proc of a file, which is a number below MADE_FILES. */
 const char *made_name(size_t file);
-/* Writes the file's current text. False: the text is incomplete. */
+/* Whether the file's text never changes. */
+bool made_is_constant(size_t file);
+/* Replaces the file's content with its current text. False: the text is incomplete. */
 bool made_write(struct made *cell, size_t file, int fd);
 
 /* What memory.stat says, of either version of control groups; zeros for what is not there. Pure. */

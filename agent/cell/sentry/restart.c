@@ -27,6 +27,7 @@
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <ucontext.h>
 
@@ -125,9 +126,12 @@ long restart_number(const uint8_t *code, size_t size)
 }
 
 /* What the filter sends here, whatever the answer is; what the kernel does itself may mean its
- * EINTR. */
+ * EINTR. Most opens are the kernel's: see open_number. */
 static bool comes_here(long number)
 {
+    if (number == SYS_open || number == SYS_openat) {
+        return false;
+    }
     const struct syscall_row *row = syscall_find((int)number);
     return call_handler((int)number) != NULL || row == NULL || row->class == SYSCALL_REFUSED;
 }
@@ -146,14 +150,40 @@ static bool names_live_file(const struct call *c, greg_t address)
     return false;
 }
 
-/* Such an open waits for the sentry too (live_files.h). Its arguments identify it, because musl and
- * glibc 2.41 pass the number in a register. openat2 has the size of its structure for a mode. */
-static long live_open_number(const struct call *c, const greg_t *registers)
+enum { LARGE_FILE = 0100000 }; /* O_LARGEFILE, which musl adds to each open */
+
+static bool are_nonblocking_flags(greg_t argument)
 {
-    if ((int)registers[REG_RDI] == AT_FDCWD && names_live_file(c, registers[REG_RSI])) {
-        return registers[REG_R10] == sizeof(struct open_how) ? SYS_openat2 : SYS_openat;
+    const greg_t others = O_CLOEXEC | O_NOFOLLOW | O_NOCTTY | O_NOATIME | LARGE_FILE;
+    return (argument & ~others) == O_NONBLOCK;
+}
+
+static bool are_openat2_arguments(const struct call *c, const greg_t *registers)
+{
+    struct open_how how;
+    return registers[REG_R10] == sizeof how &&
+           guest_read(&c->guest, (uint64_t)registers[REG_RDX], &how, sizeof how) == 0 &&
+           how.flags <= UINT32_MAX && how.mode <= ALLPERMS && how.resolve <= UINT8_MAX;
+}
+
+/* Returns the number of an open that has waited for the sentry (opens.c) or for one of its leases
+ * (live_files.h), or -1. `number` is -1 with syscall(2), musl and glibc 2.41, which pass it in a
+ * register. Then only arguments that no other call has identify an open. */
+static long open_number(const struct call *c, long number, const greg_t *registers)
+{
+    const greg_t first = registers[REG_RDI], second = registers[REG_RSI];
+    if (number < 0 && are_openat2_arguments(c, registers)) {
+        return SYS_openat2;
     }
-    return names_live_file(c, registers[REG_RDI]) ? SYS_open : -1;
+    const bool is_openat = number == SYS_openat || (number < 0 && (int)first == AT_FDCWD);
+    if (is_openat && (are_nonblocking_flags(registers[REG_RDX]) || names_live_file(c, second))) {
+        return SYS_openat;
+    }
+    const bool is_open = number == SYS_open || (number < 0 && (second & LARGE_FILE) != 0);
+    if (is_open && are_nonblocking_flags(second)) {
+        return SYS_open;
+    }
+    return (number == SYS_open || number < 0) && names_live_file(c, first) ? SYS_open : -1;
 }
 
 /* ---- The return ---- */
@@ -180,8 +210,7 @@ static void repair(const struct call *c, uint64_t stack)
     }
     long number = number_of(c, (uint64_t)registers[REG_RIP]);
     if (number < 0 || !comes_here(number)) {
-        const long opening = live_open_number(c, registers);
-        number = number < 0 || number == opening ? opening : -1;
+        number = open_number(c, number, registers);
     }
     if (number >= 0) {
         registers[REG_RAX] = number;

@@ -34,6 +34,7 @@ struct sentry_cell {
     char kind;
     bool has_directories; /* it mounts an operator's directory, where a lookup may block */
     bool interruptible;   /* before Linux 5.19: a signal also ends a call that was received */
+    bool is_step;         /* of a build */
     uint32_t cpu_millis;
     uint64_t memory_bytes;
     struct own_mounts own_mounts;

@@ -104,8 +104,8 @@ static struct status unnamed_write(struct descriptors *all, struct descriptor *d
                        (int)(strlen(d->link) - strlen(memfd) - strlen(" (deleted)")),
                        d->link + strlen(memfd));
     }
-    /* The others are memory that is shared without a file, and a text such as /proc/meminfo. */
-    if (named || strncmp(d->link, "/dev/zero", 9) == 0 || path_is_below(d->link, "/sys/.skep")) {
+    /* The others are memory that is shared without a file. */
+    if (named || strncmp(d->link, "/dev/zero", 9) == 0) {
         d->row.kind = SNAPSHOT_FD_MEMFD;
         d->row.seals = seals_of(d);
         TRY(snapshot_draft_text(all->draft, name, &d->row.text));

@@ -208,7 +208,7 @@ static void a_program_sees_the_memory_and_processors_of_its_cell(void **state)
                         "/proc/sys/kernel/ostype 100444 'Linux'\n"
                         "/proc/sys/kernel/hostname 100644 'hive'\n"
                         "/proc/kcore: No such file or directory\n"
-                        "writing: Permission denied\nlink: yes\n"
+                        "writing: Permission denied\nlink: Invalid argument\n"
                         "hosts: 127.0.0.1 localhost, ::1 localhost, 127.0.0.1 hive\n");
     harness_close(&h);
 }

@@ -252,7 +252,7 @@ static void expect_python(const char *program, bool gpu)
     expect(&h, "passed\n");
 }
 
-static void each_open_has_current_figures_and_an_open_file_never_changes(void **state)
+static void figures_follow_the_cell_also_in_an_open_file(void **state)
 {
     (void)state;
     HARNESS_NEEDS_ROOT();
@@ -260,12 +260,58 @@ static void each_open_has_current_figures_and_an_open_file_never_changes(void **
                   "kept = os.open('/proc/meminfo', os.O_RDONLY)\n"
                   "text, before = os.pread(kept, 4096, 0), available()\n"
                   "memory = b'x' * (32 << 20)\n"
-                  "assert before - available() > 16 << 10\n"
-                  "assert os.pread(kept, 4096, 0) == text\n"
+                  "while before - available() < 16 << 10: time.sleep(0.05)\n"
+                  "assert os.pread(kept, 4096, 0) != text\n"
                   "for path in '/proc/uptime', '/proc/stat', '/proc/sys/kernel/random/uuid':\n"
                   " first = read(path)\n"
-                  " while read(path) == first: pass",
+                  " while read(path) == first: time.sleep(0.05)",
                   false);
+}
+
+/* Each way has a new cell, since only a file's first open meets the lease. */
+static void the_files_open_in_every_usual_way(void **state)
+{
+    (void)state;
+    static const char *const ways[] = {
+        "os.open(path, flags)",
+        "os.open(path, os.O_NOFOLLOW)",
+        "os.open(name, flags, dir_fd=proc)",
+        "os.chdir('/proc/self') or os.open('../' + name, flags)",
+        "os.open(f'/proc/self/fd/{os.open(path, os.O_PATH | flags)}', os.O_NONBLOCK)",
+        "call(2, path.encode(), flags)",
+        "call(437, proc, name.encode(), struct.pack('3Q', flags, 0, 4), 24)", /* NO_SYMLINKS */
+    };
+    for (size_t i = 0; i < sizeof ways / sizeof ways[0]; i++) {
+        char program[1024];
+        (void)snprintf(program, sizeof program,
+                       "import ctypes, stat, struct\n"
+                       "call, proc = ctypes.CDLL(None).syscall, os.open('/proc', os.O_PATH)\n"
+                       "flags = os.O_NONBLOCK | os.O_NOFOLLOW | os.O_NOCTTY | os.O_CLOEXEC\n"
+                       "for name in 'cpuinfo', 'meminfo', 'stat', 'uptime', 'vmstat':\n"
+                       " path = '/proc/' + name\n"
+                       " assert os.lstat(path).st_mode == stat.S_IFREG | 0o444\n"
+                       " assert os.read(%s, 1 << 20).endswith(b'\\n')",
+                       ways[i]);
+        expect_python(program, false);
+    }
+}
+
+/* The time of the last write shows whether the sentry sleeps, and a stat does not wake it. */
+static void unused_files_sleep_and_are_current_at_their_next_open(void **state)
+{
+    (void)state;
+    expect_python(
+        "kept = os.open('/proc/stat', os.O_RDONLY)\n"
+        "def written(): return [os.stat(f'/proc/{name}').st_mtime_ns for name in ('stat', "
+        "'uptime')]\n"
+        "read('/proc/uptime')\n"
+        "last = None\n"
+        "while last != (last := written()): time.sleep(1.5)\n"
+        "now = time.clock_gettime(time.CLOCK_BOOTTIME)\n"
+        "assert float(os.read(os.open('/proc/uptime', os.O_NONBLOCK), 64).split()[0]) > now - 0.1\n"
+        "text = os.pread(kept, 4096, 0)\n"
+        "while os.pread(kept, 4096, 0) == text: time.sleep(0.05)",
+        false);
 }
 
 static void concurrent_readers_get_whole_files(void **state)
@@ -283,12 +329,16 @@ static void concurrent_readers_get_whole_files(void **state)
 static void a_signal_does_not_fail_an_open(void **state)
 {
     (void)state;
-    expect_python("import ctypes, signal\n"
+    expect_python("import ctypes, signal, struct\n"
                   "libc = ctypes.CDLL(None)\n"
                   "signal.signal(signal.SIGALRM, lambda *_: None)\n"
-                  "for i in range(1000):\n"
+                  "how, root = struct.pack('3Q', 0, 0, 0), os.open('/', os.O_PATH)\n"
+                  "ways = (lambda: libc.open(b'/proc/meminfo', 0),\n"
+                  " lambda: libc.open(b'/dev/null', os.O_NONBLOCK),\n"
+                  " lambda: libc.syscall(437, root, b'dev/null', how, ctypes.c_long(24)))\n"
+                  "for i in range(3000):\n"
                   " signal.setitimer(signal.ITIMER_REAL, (1 + i % 50) / 1e6)\n"
-                  " os.close(libc.open(b'/proc/meminfo', 0))",
+                  " os.close(ways[i % 3]())",
                   false);
 }
 
@@ -392,7 +442,9 @@ int main(void)
         cmocka_unit_test(an_entry_that_appears_before_the_start_is_covered),
         cmocka_unit_test(etc_hosts_is_completed_and_its_link_reveals_no_hidden_file),
         cmocka_unit_test(only_a_process_with_a_gpu_writes_in_proc),
-        cmocka_unit_test(each_open_has_current_figures_and_an_open_file_never_changes),
+        cmocka_unit_test(figures_follow_the_cell_also_in_an_open_file),
+        cmocka_unit_test(the_files_open_in_every_usual_way),
+        cmocka_unit_test(unused_files_sleep_and_are_current_at_their_next_open),
         cmocka_unit_test(concurrent_readers_get_whole_files),
         cmocka_unit_test(a_signal_does_not_fail_an_open),
         cmocka_unit_test(proc_net_lists_only_the_cells_sockets),

@@ -219,8 +219,10 @@ static void mediated_calls_have_a_handler(void **state)
         bool restored = is_restored_only(rows[i].number);
         bool served = mediated || restored; /* in restored cells */
         served |= ask_of(filter_of_set_id(), rows[i].number, 3, S_ISUID, S_ISUID) == TO_SENTRY;
+        served |= rows[i].class == SYSCALL_REFUSED && strstr(rows[i].name, "xattr") != NULL;
         assert_int_equal(served, call_handler(rows[i].number) != NULL);
-        bool partly = rows[i].number == SYS_setsockopt;
+        bool partly = rows[i].number == SYS_setsockopt || rows[i].number == SYS_open ||
+                      rows[i].number == SYS_openat;
         if (mediated && !partly) { /* the tests below */
             assert_int_equal(ask(rows[i].number, 1, 1, 1), TO_SENTRY);
         }
@@ -232,13 +234,26 @@ static void calls_with_paths_and_addresses_are_native(void **state)
 {
     (void)state;
     enum { FCHMODAT2 = 452 };
-    static const int calls[] = {SYS_openat,    SYS_openat2, SYS_newfstatat, SYS_statx, SYS_readlink,
-                                SYS_renameat2, FCHMODAT2,   SYS_connect,    SYS_bind,  SYS_sendto};
+    static const int calls[] = {SYS_openat,    SYS_open,  SYS_newfstatat, SYS_statx, SYS_readlink,
+                                SYS_renameat2, FCHMODAT2, SYS_connect,    SYS_bind,  SYS_sendto};
     for (size_t i = 0; i < sizeof calls / sizeof calls[0]; i++) {
         const struct seccomp_data data = {.nr = calls[i], .arch = ARCH, .args = {1, 1, 1, 1, 1}};
         assert_int_equal(run(&data), ALLOWED);
     }
     assert_int_equal(ask_of(filter_of_set_id(), FCHMODAT2, 3, 1, S_ISUID), ANSWERED(ENOSYS));
+}
+
+static void only_a_nonblocking_read_of_a_file_goes_to_the_sentry(void **state)
+{
+    (void)state;
+    static const uint64_t native[] = {O_RDONLY, O_NOFOLLOW | O_CLOEXEC, O_NONBLOCK | O_DIRECTORY,
+                                      O_NONBLOCK | O_WRONLY, O_NONBLOCK | O_RDWR};
+    for (size_t i = 0; i < sizeof native / sizeof native[0]; i++) {
+        assert_int_equal(ask(SYS_open, 1, native[i], 0), ALLOWED);
+        assert_int_equal(ask(SYS_openat, 1, 1, native[i]), ALLOWED);
+    }
+    assert_int_equal(ask(SYS_open, 1, O_NONBLOCK, 0), TO_SENTRY);
+    assert_int_equal(ask(SYS_openat, 1, 1, O_NONBLOCK | O_NOFOLLOW), TO_SENTRY);
 }
 
 static void no_device_is_created(void **state)
@@ -631,6 +646,7 @@ int main(void)
         cmocka_unit_test(kinds_agree_on_the_rest),
         cmocka_unit_test(the_sentry_may_not_do_more_than_it_does),
         cmocka_unit_test(another_architecture_is_killed),
+        cmocka_unit_test(only_a_nonblocking_read_of_a_file_goes_to_the_sentry),
         cmocka_unit_test(no_device_is_created),
         cmocka_unit_test(the_kernel_decides_about_dropping_root),
     };

@@ -55,7 +55,9 @@ int main(void)
                 "With GPUs or `network.interfaces`, a cell may open NETLINK_ROUTE sockets.");
     print_class(SYSCALL_MEDIATED,
                 "[The sentry](../concepts/sandbox.md#the-sentry) answers these calls. `setsockopt` "
-                "is native for the usual options, except SO_LINGER.");
+                "is native for the usual options, except SO_LINGER.\n"
+                "The kernel runs every open, but the sentry sees `openat2`, and reads with "
+                "O_NONBLOCK, first.");
     print_class(SYSCALL_REFUSED,
                 "The sentry refuses these calls with the error in parentheses, and logs the first "
                 "refusal in the cell's log.\n"
