@@ -72,6 +72,7 @@ struct instance {
     } mounts[VOLUMES_MAX];
     uint64_t namespace_ms; /* as in its start, if it has volumes */
     struct egress_wait net_wait;
+    bool lacks_interfaces; /* it may not list its network interfaces */
     bool egress_fell_back; /* the leader has left out its optional egress */
     bool net_waiting;
     bool has_net;     /* asked for, or made */

@@ -118,6 +118,7 @@ const char *instance_remedy_find(const struct instance *i, struct bytes text)
     return remedy_find(text, (is_read_only_image ? REMEDY_READ_ONLY_IMAGE : 0U) |
                                  (i->has_net ? 0U : REMEDY_NO_EGRESS) |
                                  (i->egress_fell_back ? REMEDY_EGRESS_FELL_BACK : 0U) |
+                                 (i->lacks_interfaces ? REMEDY_NO_INTERFACES : 0U) |
                                  (mixed ? REMEDY_MIXED_PACKAGES : 0U) |
                                  (i->meta.tmp_exec || i->writable_root ? 0U : REMEDY_TMP_NOEXEC) |
                                  (i->root_fell_back ? REMEDY_ROOT_FELL_BACK : 0U) |

@@ -65,6 +65,7 @@ static void on_net(void *data, struct status s, const char *message)
 static struct status net_begin(struct instance *i, const struct function_spec *spec,
                                struct errmsg *msg)
 {
+    i->lacks_interfaces = !spec->interfaces && spec->gpu_count == 0;
     if (spec->egress_count == 0) {
         i->egress_fell_back = spec->egress_optional;
         return status_ok();

@@ -6,6 +6,7 @@
 #include "cli/image/meter.h"
 #include "cli/image/tool_output.h"
 #include "common/clock.h"
+#include "common/function/remedy.h"
 #include "common/manifest/step_needs.h"
 #include "common/mem.h"
 
@@ -111,8 +112,12 @@ static void output_read(struct step_sandbox *b, const uint8_t *text, size_t size
     static const char network[] =
         "; the setting builder.egress says which hosts a step can reach, within the "
         "namespace's setting for egress";
+    static const char sudo[] = "; Skep refuses sudo, so put USER root before this step, and "
+                               "switch back after it";
     static const struct pair signs[] = {{.key = "o space left on device", .value = disk_advice},
                                         {.key = "enough free space", .value = disk_advice},
+                                        {.key = REMEDY_SUDO_SIGN_PRIVILEGES, .value = sudo},
+                                        {.key = REMEDY_SUDO_SIGN_USER, .value = sudo},
                                         {.key = "Temporary failure", .value = network},
                                         {.key = "Could not resolve", .value = network},
                                         {.key = "etwork is unreachable", .value = network}};

@@ -76,10 +76,12 @@ static bool image_is_all(const struct deployment *d)
 /* A default must not make an older cluster refuse the deploy. */
 void deploy_sizes_choose(struct deployment *d)
 {
-    const uint32_t omitted = d->manifest.sizes_omitted[d->functions[d->at].place];
+    const size_t place = d->functions[d->at].place;
+    const uint32_t omitted = d->manifest.sizes_omitted[place];
     uint32_t changed = 0;
     if (!deployment_cluster_is_older(d, SIZES_VERSION)) {
         spec_sizes_default(&d->spec, omitted | (image_is_all(d) ? SIZE_CODE : 0));
+        d->spec.interfaces = d->spec.interfaces || d->manifest.interfaces_implied[place];
         if (d->spec.gpu_count > 0 && !deployment_cluster_is_older(d, SIZES_BY_GPUS_VERSION)) {
             spec_sizes_follow_gpus(&d->spec);
         }

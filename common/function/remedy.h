@@ -17,10 +17,15 @@ enum remedy_fact {
     REMEDY_ROOT_FELL_BACK = 1 << 5,   /* Its node lacks the writable root that is its default. */
     REMEDY_EGRESS_FELL_BACK = 1 << 6, /* Its node lacks the egress that it has as an option. */
     REMEDY_READ_ONLY_IMAGE = 1 << 7,  /* It runs an image as user 1000, on a read-only root. */
+    REMEDY_NO_INTERFACES = 1 << 8,
 };
 
 #define REMEDY_WRITABLE_ROOT                                                                       \
     "this node has no writable root, which needs a root agent and Linux 5.19; see skep node show"
+
+/* What sudo prints when its set-user-ID bit has no effect. */
+#define REMEDY_SUDO_SIGN_PRIVILEGES "\"no new privileges\" flag is set"
+#define REMEDY_SUDO_SIGN_USER "sudo: effective uid is not 0"
 
 /* The size for the message of an instance's end, with which the remedy survives the prefixes that
  * the leader adds. */

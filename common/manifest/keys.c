@@ -781,7 +781,7 @@ const struct manifest_key manifest_keys[] = {
     {SWITCH("network.optional", egress_optional),
      .help = "Lets instances run without egress on nodes that cannot provide it. Other nodes are "
              "preferred."},
-    {SWITCH("network.interfaces", interfaces),
+    {SWITCH("network.interfaces", interfaces), .default_help = "`yes` with an image, else `no`",
      .help = "Lets the function list its network interfaces, as `torch.distributed` does. "
              "Functions with GPUs always can."},
 

@@ -625,6 +625,7 @@ static struct status spec_load(const struct loader *l, struct manifest_functions
     m->concurrency_implied[place] = server_resolve(l, spec);
     job_resolve(spec);
     m->sizes_omitted[place] = sizes_omitted(l);
+    m->interfaces_implied[place] = spec->image[0] != '\0' && is_omitted(l, "network.interfaces");
     gpu_resolve(l, spec);
     volumes_resolve(l, spec);
     TRY(zones_resolve(l, spec));

@@ -19,6 +19,7 @@ struct manifest_functions {
     bool several; /* the file has the key `functions`, perhaps with one entry */
     uint32_t sizes_omitted[MANIFEST_FUNCTIONS_MAX];   /* for spec_sizes_default */
     bool concurrency_implied[MANIFEST_FUNCTIONS_MAX]; /* by `web` */
+    bool interfaces_implied[MANIFEST_FUNCTIONS_MAX];  /* by an image, for a new revision */
     uint32_t *step_lines[MANIFEST_FUNCTIONS_MAX];     /* of each entry of build.steps */
 };
 

@@ -36,7 +36,8 @@ class Sandboxes(ProjectCase):
         self.deploy(self.project("plain", "{}", imports=HELPERS, more="resources: {tmp_exec: no}\n"))
         self.assertEqual(self.value("plain", "[interfaces(), compile_and_load('/tmp/k.so'), runs_in('/tmp')]"), [False, None, False])
         self.fails(FAILED, "call", "plain", "--data", json.dumps("ctypes.CDLL('/tmp/k.so')"), says="set resources.tmp_exec: yes")
-        wait_for(lambda: b"network.interfaces: yes allows it" in self.cluster.skep("logs", "plain").stdout, "the log names the key")
+        self.fails(FAILED, "call", "plain", "--data", json.dumps("__import__('socket').if_nameindex()"), says="set network.interfaces: yes")
+        self.assertNotIn(b"family 16", self.cluster.skep("logs", "plain").stdout)
 
     def test_cold_and_restored_instances_have_both_in_both_sandboxes(self):
         expression = json.dumps("""[interfaces(), kept.answer(), removed.answer(), compile_and_load('/tmp/new.so').answer(),

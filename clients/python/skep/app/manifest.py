@@ -429,8 +429,7 @@ class Plan:
         keys["calls"] = calls
         if "image" in keys:
             keys["code"] = CODE_FOLDER
-            # The programs of an image expect these of a container, as a sandbox's commands do.
-            keys["network"]["interfaces"] = "yes"
+            # The programs of an image expect terminals of a container, as a sandbox's commands do.
             keys["resources"]["terminal"] = "yes"
         rules = function_rules.Rules(unit, given, members, self.names, self.is_public)
         rules.add_to(keys)
