@@ -32,9 +32,12 @@ bool spec_root_wants_writable(const struct function_spec *spec)
 
 bool spec_runs_image_as_built(const struct function_spec *spec)
 {
+    if (!has_root_or_default(spec) || !is_set(spec->image)) {
+        return false;
+    }
     const bool is_job = strcmp(spec->runtime, "command") == 0 && spec->command_count == 0;
     const bool is_server = strcmp(spec->runtime, "server") == 0 && spec->server_count == 0;
-    return has_root_or_default(spec) && is_set(spec->image) && (is_job || is_server);
+    return is_job || is_server;
 }
 
 bool spec_has_workstations(const struct function_spec *spec)

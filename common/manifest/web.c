@@ -24,7 +24,7 @@ bool spec_is_server(const struct function_spec *spec)
 
 bool spec_runs_entrypoint(const struct function_spec *spec)
 {
-    if (strcmp(spec->runtime, "command") == 0) {
+    if (spec->runtime != NULL && strcmp(spec->runtime, "command") == 0) {
         return spec->command_count == 0;
     }
     return spec_is_server(spec) && spec->server_count == 0;
