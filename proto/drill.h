@@ -9,6 +9,9 @@ enum { EXERCISE_RUN_PREFIX = 'x' };
 #define FAULT_CALLS_FAIL "calls.fail"
 #define FAULT_CALLS_SLOW "calls.slow"
 
+/* A gateway as a target, before its name. */
+#define TARGET_GATEWAY "gateway/"
+
 /* What a run judges is this, or "function NAME", or a text that begins with "check ". */
 #define EXERCISE_PLATFORM "the platform"
 #define EXERCISE_FUNCTION "function "
@@ -21,6 +24,7 @@ enum {
     EXERCISE_RENEW_MS = 1000, /* how often the CLI renews the lease */
     /* The cluster version with held faults, and with the whole outcome of a run in its record. */
     EXERCISE_OUTCOME_VERSION = 20,
+    EXERCISE_GATEWAY_VERSION = 21,      /* of the cluster, and of a gateway that takes a `drill` */
     EXERCISE_SUBJECTS_MAX = 1024,       /* that the end of a run names as passed, or as failed */
     EXERCISE_RELEASE_MS = 3000,         /* how long schedulers repeat the end of a held fault */
     DRILL_HOLD_MS_MAX = 5 * 60 * 1000,  /* of the time for which a fault is planned */

@@ -224,7 +224,7 @@ struct status dev_web_write(const struct dev *d, const struct daemon *k, struct 
     struct status s = put_member(d, k, &text);
     if (status_is_ok(s)) {
         s = buffer_printf(&text,
-                          "http: {listen: \"127.0.0.1:%d\"}\n"
+                          "http: {listen: \"127.0.0.1:%d\"}\n" ALLOW_FAULTS
                           "functions: {domain: localhost, listen: \"127.0.0.1:%d\", ",
                           k->port, k->functions_port);
     }

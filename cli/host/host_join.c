@@ -104,10 +104,6 @@ static struct status wish_check(const struct joiner *j, struct errmsg *msg)
         return status_fail(msg, STATUS_INVALID,
                            "--label is for agents, and this token is for role %s", j->role->name);
     }
-    if (w->allow_faults != NULL && j->role->role == ROLE_WEB) {
-        return status_fail(msg, STATUS_INVALID,
-                           "--allow-faults is for schedulers and agents, not for a gateway");
-    }
     if (w->cluster_key != NULL && !scheduler) {
         return status_fail(msg, STATUS_INVALID,
                            "only schedulers get the cluster key, and this token is for role %s: "

@@ -11,6 +11,7 @@
 #include "common/mem.h"
 #include "common/pki/pki.h"
 #include "common/store/digest.h"
+#include "proto/drill.h"
 #include "proto/probe.h"
 
 #include <openssl/evp.h>
@@ -249,8 +250,13 @@ static struct status keys_put(struct config_edit *e, const struct host_wishes *w
     const struct yamlnode *all = w->config[role], *own = h->setup.config[role];
     const bool names_schedulers =
         yamlnode_child(all, "schedulers") != NULL || yamlnode_child(own, "schedulers") != NULL;
-    TRY(role != HOST_WEB && w->allow_faults != NULL ? faults_put(e, w->allow_faults, msg)
-                                                    : status_ok());
+    /* An older gateway refuses the key, so it waits until no rollback is possible. */
+    const bool takes_faults =
+        role != HOST_WEB ||
+        (members != NULL && members->rows_count > 0 &&
+         record_number(members->rows, "cluster_version") >= EXERCISE_GATEWAY_VERSION);
+    TRY(takes_faults && w->allow_faults != NULL ? faults_put(e, w->allow_faults, msg)
+                                                : status_ok());
     TRY(role == HOST_WEB && members != NULL && !names_schedulers
             ? schedulers_put(e, w, h, members, msg)
             : status_ok());

@@ -4,6 +4,7 @@
 #include "common/config/config_table.h"
 #include "common/function/web_address.h"
 
+#include <stdio.h>
 #include <string.h>
 
 static struct status proxy_parse(const struct yamlnode *n, void *range, struct errmsg *msg)
@@ -77,6 +78,7 @@ static const struct config_key web_keys[] = {
      .help = "Directory for [ACME challenges](../guides/web-endpoints.md#acme)"},
     {KEY("acme.listen", acme_listen), LISTEN,
      .default_help = "`" CONFIG_WEB_ACME_LISTEN_DEFAULT "`", .help = "Address for ACME challenges"},
+    {DRILL_ALLOW, .help = "As in `scheduler.yaml`; disk faults do not apply to gateways"},
     LOG_ROWS,
     {0},
 };
@@ -114,7 +116,9 @@ struct status web_config_load(const char *path, struct web_config **out, struct 
     struct yamldoc *d;
     TRY(yamldoc_open(&d, path, msg));
     config_warn_without_value(d, notable);
-    return config_table_take(&web_config_table, d, out, msg);
+    TRY(config_table_take(&web_config_table, d, out, msg));
+    (void)snprintf((*out)->drill.file, sizeof(*out)->drill.file, "%s", path);
+    return status_ok();
 }
 
 struct status web_config_parse(const char *name, struct bytes text, struct web_config **out,

@@ -45,6 +45,7 @@ struct web_config {
     char *functions_token_file; /* common/pki/browser_key.h */
     char *acme_webroot;
     char *acme_listen; /* set with acme_webroot */
+    struct config_drill drill;
     struct config_log log;
 };
 

@@ -280,6 +280,9 @@ NODISCARD struct status http_server_certificate_put(struct http_server *s, const
 /* The Unix time at which that certificate expires; 0 without a certificate. */
 int64_t http_server_certificate_expiry_s(const struct http_server *s);
 void http_server_resume_handshakes(struct http_server *s);
+/* For exercises. While the server is cut, clients see a machine that is off: connections time out,
+ * and open ones are silent. End the cut before http_server_stop. */
+void http_server_cut(struct http_server *s, bool is_cut);
 /* Borrowed until the next http_server_certificate_put; NULL before the first. */
 const struct http_certificate *http_server_certificate(const struct http_server *s);
 

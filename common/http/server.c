@@ -62,6 +62,40 @@ static void each(struct http_server *s, void (*visit)(struct http_conn *c))
     }
 }
 
+/* --- the cut of an exercise --- */
+
+/* The kernel silently drops packets below the minimum TTL, and clients send with less than 255.
+ * Unlike a firewall rule, this needs no privilege. */
+static void socket_cut(int fd, bool is_cut)
+{
+    const int ttl_min = is_cut ? UINT8_MAX : 0;
+    (void)setsockopt(fd, IPPROTO_IP, IP_MINTTL, &ttl_min, sizeof ttl_min);
+    (void)setsockopt(fd, IPPROTO_IPV6, IPV6_MINHOPCOUNT, &ttl_min, sizeof ttl_min);
+}
+
+static void handle_cut(const uv_tcp_t *tcp, bool is_cut)
+{
+    uv_os_fd_t fd = -1;
+    if (uv_fileno((const uv_handle_t *)tcp, &fd) == 0) {
+        socket_cut(fd, is_cut);
+    }
+}
+
+static void conn_cut(struct http_conn *c)
+{
+    handle_cut(&c->tcp, c->server->is_cut);
+}
+
+void http_server_cut(struct http_server *s, bool is_cut)
+{
+    s->is_cut = is_cut;
+    for (const struct http_listener *li = s->listeners; li != NULL; li = li->next) {
+        handle_cut(&li->tcp, is_cut);
+    }
+    each(s, conn_cut);
+    http_server_wake(s);
+}
+
 /* --- admission --- */
 
 /* A crowd of honest clients does not push itself out: newcomers wait in the kernel's backlog while
@@ -289,6 +323,10 @@ static void stop_step(struct http_server *s)
 static void on_turn(uv_idle_t *turn)
 {
     struct http_server *s = turn->data;
+    if (s->is_cut) {
+        (void)uv_idle_stop(turn);
+        return;
+    }
     flush_all(s);
     for (unsigned i = 0; i < HANDSHAKES_PER_TURN && s->queues[HTTP_QUEUE_GREETING] != NULL; i++) {
         http_conn_greet(s->queues[HTTP_QUEUE_GREETING]);
@@ -316,6 +354,9 @@ void http_server_wake(struct http_server *s)
 static void on_tick(uv_timer_t *timer)
 {
     struct http_server *s = timer->data;
+    if (s->is_cut) {
+        return;
+    }
     if (s->queues[HTTP_QUEUE_ALL] == NULL && !s->crowded) {
         (void)uv_timer_stop(timer);
     }
@@ -507,6 +548,7 @@ static struct status listener_open(struct http_server *s, union socket_address *
 {
     int fd = -1;
     TRY(socket_listen(a, size, secure && side_port == 0, &fd, msg));
+    socket_cut(fd, s->is_cut); /* A kept socket may come from a process that died during a cut. */
     struct http_listener *li = mem_zalloc(1, sizeof *li);
     if (li == NULL) {
         (void)close(fd);

@@ -80,6 +80,7 @@ struct http_server {
     struct http_listener *listeners;
     size_t listeners_count; /* of http_server_listen */
     bool crowded;           /* a listener may have a waiting client */
+    bool is_cut;            /* by http_server_cut */
     struct http_conn *queues[HTTP_QUEUE_MAX_];
     uv_idle_t turn; /* runs while something is due, behind the loop's reads */
     uv_timer_t ticker;

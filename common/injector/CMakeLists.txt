@@ -1,4 +1,4 @@
-# The faults that exercises inject into a scheduler's or an agent's own process.
+# The faults that exercises inject into a daemon's own process.
 skep_library(skep_injector
   SOURCES
     fault_order.c

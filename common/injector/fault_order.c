@@ -10,7 +10,7 @@ static const struct peer_word {
     enum role role;
 } peer_words[] = {
     {"schedulers", ROLE_SCHEDULER}, {"agents", ROLE_AGENT}, {"web", ROLE_WEB},
-    {"scheduler/", ROLE_SCHEDULER}, {"agent/", ROLE_AGENT},
+    {"scheduler/", ROLE_SCHEDULER}, {"agent/", ROLE_AGENT}, {"gateway/", ROLE_WEB},
 };
 
 static struct status peer_parse(const char *text, size_t size, struct fault_peer *out,
@@ -69,6 +69,10 @@ static struct status argument_take(struct fault_order *o, const struct pair *arg
     if (takes_peers(o->kind) && (except || strcmp(arg->key, "from") == 0)) {
         return peers_add(o, arg->value, except, msg);
     }
+    if (o->kind == FAULT_NET_CUT && strcmp(arg->key, "clients") == 0) {
+        o->cuts_clients = strcmp(arg->value, "true") == 0;
+        return status_ok();
+    }
     if (!takes_delay(o->kind) || strcmp(arg->key, "delay_ms") != 0) {
         return status_fail(msg, STATUS_INVALID, "%s has no such argument",
                            fault_kind_name(o->kind));
@@ -85,6 +89,7 @@ struct status fault_order_parse(const struct drill *d, struct fault_order *out, 
     out->hold_ms = d->hold_ms;
     out->delay_ms = 0;
     out->peers_count = 0;
+    out->cuts_clients = false;
     bool from = false;
     for (size_t i = 0; i < d->args_count; i++) {
         char key[QUOTE_STRING_BYTES];

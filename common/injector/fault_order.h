@@ -26,6 +26,7 @@ struct fault_order {
     uint32_t delay_ms; /* of net.slow and disk.slow */
     struct fault_peer peers[FAULT_PEERS_MAX];
     size_t peers_count;
+    bool cuts_clients; /* of net.cut: a gateway also loses its HTTP clients */
 };
 
 /* INVALID or LIMIT, naming the argument. *out is undefined after a failure. */

@@ -110,12 +110,26 @@ static void network_recalled(void *data)
     stop_run(j, j->link.run, "stopped");
 }
 
+static void clients_cut(const struct injector *j, bool is_cut)
+{
+    if (j->network.cuts_clients && j->config.cut_clients != NULL) {
+        j->config.cut_clients(j->config.owner, is_cut);
+    }
+}
+
 static void network_start(struct injector *j, const struct step *s)
 {
     j->link.run = s->run;
     j->link.delay_ms = s->delay_ms;
     j->link.started_ms = (int64_t)uv_now(j->timer.loop);
     link_fault_start(&j->link);
+    clients_cut(j, true);
+}
+
+static void network_end(struct injector *j)
+{
+    link_fault_end();
+    clients_cut(j, false);
 }
 
 static uint64_t network_total(const struct injector *j)
@@ -130,8 +144,9 @@ static void full_start(struct injector *j, const struct step *s)
     disk_fault_set_free(j->config.free_bytes_min - j->config.free_bytes_min / 4);
 }
 
-static void full_end(void)
+static void full_end(struct injector *j)
 {
+    (void)j;
     disk_fault_set_free(0);
 }
 
@@ -147,8 +162,9 @@ static void slow_start(struct injector *j, const struct step *s)
     disk_fault_set_delay(s->delay_ms);
 }
 
-static void slow_end(void)
+static void slow_end(struct injector *j)
 {
+    (void)j;
     disk_fault_set_delay(0);
 }
 
@@ -161,13 +177,13 @@ static uint64_t slow_total(const struct injector *j)
 /* Faults with the same start exclude each other. */
 static const struct fault_row {
     void (*start)(struct injector *j, const struct step *s);
-    void (*end)(void);                           /* NULL: the fault is over when start returns */
+    void (*end)(struct injector *j);             /* NULL: the fault is over when start returns */
     uint64_t (*total)(const struct injector *j); /* rises while the fault has an effect */
 } rows[FAULT_KINDS_COUNT_] = {
     [FAULT_PROCESS_KILL] = {kill_start, NULL, NULL},
     [FAULT_PROCESS_PAUSE] = {pause_start, NULL, pause_total},
-    [FAULT_NET_CUT] = {network_start, link_fault_end, network_total},
-    [FAULT_NET_SLOW] = {network_start, link_fault_end, network_total},
+    [FAULT_NET_CUT] = {network_start, network_end, network_total},
+    [FAULT_NET_SLOW] = {network_start, network_end, network_total},
     [FAULT_DISK_FULL] = {full_start, full_end, full_total},
     [FAULT_DISK_SLOW] = {slow_start, slow_end, slow_total},
 };
@@ -197,7 +213,7 @@ static void step_end(struct injector *j, struct step *s, const char *why)
     char run[ID_STRING_BYTES];
     step_measure(j, s);
     if (s->state == STEP_ACTIVE && rows[s->kind].end != NULL) {
-        rows[s->kind].end();
+        rows[s->kind].end(j);
     }
     s->state = STEP_ENDED;
     id_format(s->run, EXERCISE_RUN_PREFIX, run);

@@ -22,6 +22,9 @@ struct injector_config {
     const char *data;        /* the data directory */
     bool has_log;            /* a scheduler: disk faults apply */
     uint64_t free_bytes_min; /* raft.free_min */
+    /* Of a gateway: silences its HTTP server, or ends that silence. NULL in other daemons. */
+    void (*cut_clients)(void *owner, bool is_cut);
+    void *owner;
 };
 
 /* NULL: out of memory. */

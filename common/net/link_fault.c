@@ -252,7 +252,7 @@ void hold_signal_take(struct link *l, const struct frame *f)
     const struct link_fault *fault = link_fault_active;
     bool scheduler = l->peer.role == ROLE_SCHEDULER;
     if (f->kind == FRAME_FAULT_POLL) {
-        if ((scheduler || l->peer.role == ROLE_AGENT) &&
+        if ((scheduler || l->peer.role == ROLE_AGENT || l->peer.role == ROLE_WEB) &&
             is_recalled(l->hub, run, le64toh(age_ms))) {
             signal_send(l, FRAME_FAULT_STOP, &f->payload, 1, f->payload.size);
         }

@@ -62,10 +62,30 @@ static bool is_own(const struct server *s, const char *target)
     return target[0] == 's' && strcmp(name, s->own.name.text) == 0;
 }
 
-/* target: scheduler/NAME or agent/NAME. NULL: it is not connected. */
+static bool is_gateway(const char *target)
+{
+    return strncmp(target, TARGET_GATEWAY, strlen(TARGET_GATEWAY)) == 0;
+}
+
+/* A gateway that has restarted may still have an older session, which comes earlier. */
+static struct session *gateway_session(struct server *s, const char *name)
+{
+    struct session *newest = NULL;
+    for (struct session *p = s->sessions; p != NULL; p = p->hh.next) {
+        if (p->hello && p->who.role == ROLE_WEB && strcmp(p->who.name.text, name) == 0) {
+            newest = p;
+        }
+    }
+    return newest;
+}
+
+/* target: scheduler/NAME, agent/NAME or gateway/NAME. NULL: it is not connected. */
 static struct session *session_of(struct server *s, const char *target)
 {
     const char *name = strchr(target, '/') + 1;
+    if (is_gateway(target)) {
+        return gateway_session(s, name);
+    }
     struct session *p = target[0] == 's' ? members_session(s, member_id_of(name), false)
                                          : session_find(s, core_node_peer(s->core, name));
     return p != NULL && p->hello ? p : NULL;
@@ -73,7 +93,10 @@ static struct session *session_of(struct server *s, const char *target)
 
 static bool takes_drills(const struct session *p)
 {
-    return p != NULL && p->hello && !p->foreign && p->speaks.max >= EXERCISE_VERSION;
+    if (p == NULL || !p->hello || p->foreign) {
+        return false;
+    }
+    return p->speaks.max >= (p->who.role == ROLE_WEB ? EXERCISE_GATEWAY_VERSION : EXERCISE_VERSION);
 }
 
 static void drill_send(struct server *s, struct session *to, uint64_t request,
@@ -305,7 +328,7 @@ static void take_state(struct server *s, const struct session *from, const struc
     /* A scheduler may answer over another of its connections. */
     char who[2 * NAME_BYTES_MAX];
     session_who(from, who);
-    if (strcmp(who, t->name) == 0) {
+    if (strcmp(who, t->name) == 0 || from->handle == t->awaited) {
         state_keep(r, t, &m->drill_state);
         t->awaited = 0;
         if (--r->awaited == 0) {
@@ -323,8 +346,8 @@ static void stop_spread(struct server *s, const struct drill *stop, bool to_sche
     own_faults_take(s, stop, &ignored);
     struct session *p, *next;
     HASH_ITER(hh, s->sessions, p, next) {
-        if (takes_drills(p) &&
-            (p->who.role == ROLE_AGENT || (to_schedulers && p->who.role == ROLE_SCHEDULER))) {
+        if (takes_drills(p) && (p->who.role == ROLE_AGENT || p->who.role == ROLE_WEB ||
+                                (to_schedulers && p->who.role == ROLE_SCHEDULER))) {
             drill_send(s, p, 0, stop);
         }
     }
@@ -362,9 +385,9 @@ static void stop_repeat(struct server *s, const struct state_exercise *e, const 
     struct drill_state ignored;
     own_faults_take(s, &stop, &ignored);
     for (size_t i = 0; i < e->targets_count; i++) {
-        const struct catalog_node *n =
-            exercise_target_node(core_catalog(s->core), e->targets[i].text);
-        struct session *p = n == NULL ? NULL : session_find(s, core_node_peer(s->core, n->name));
+        const char *target = e->targets[i].text;
+        const bool is_node = exercise_target_node(core_catalog(s->core), target) != NULL;
+        struct session *p = is_node || is_gateway(target) ? session_of(s, target) : NULL;
         if (takes_drills(p)) {
             drill_send(s, p, 0, &stop);
         }

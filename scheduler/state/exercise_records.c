@@ -122,15 +122,33 @@ struct catalog_node *exercise_target_node(const struct catalog *c, const char *t
 
 static struct status target_form_check(const char *target, struct errmsg *msg)
 {
-    return after(SCHEDULER_TARGET, target) != NULL || after(AGENT_TARGET, target) != NULL
+    return after(SCHEDULER_TARGET, target) != NULL || after(AGENT_TARGET, target) != NULL ||
+                   after(TARGET_GATEWAY, target) != NULL
                ? status_ok()
                : status_fail(msg, STATUS_INVALID,
-                             "target %.80s: write scheduler/NAME or agent/NAME", target);
+                             "target %.80s: write scheduler/NAME, agent/NAME or gateway/NAME",
+                             target);
+}
+
+static struct status gateway_check(const struct catalog *c, const char *name, struct errmsg *msg)
+{
+    if (catalog_cluster_version(c) < EXERCISE_GATEWAY_VERSION) {
+        return status_fail(msg, STATUS_CONFLICT,
+                           "a fault of a gateway needs cluster version %d; finalize the upgrade",
+                           EXERCISE_GATEWAY_VERSION);
+    }
+    return catalog_has_gateway(c, name)
+               ? status_ok()
+               : status_fail(msg, STATUS_NOT_FOUND, "no gateway is named %.80s", name);
 }
 
 struct status exercise_target_check(const struct catalog *c, const char *target, struct errmsg *msg)
 {
     TRY(target_form_check(target, msg));
+    const char *gateway = after(TARGET_GATEWAY, target);
+    if (gateway != NULL) {
+        return gateway_check(c, gateway, msg);
+    }
     const char *node = after(AGENT_TARGET, target);
     if (node != NULL) {
         return catalog_node_find(c, node) != NULL

@@ -10,7 +10,7 @@ skep_library(scheduler_web_formats
 skep_library(scheduler_web_upstream
   SOURCES upstream/agent_calls.c upstream/call_stream.c upstream/open_requests.c upstream/upload_turns.c upstream/upstream.c
     upstream/upstream_leader.c upstream/upstream_router.c upstream/verdict.c
-  LINK scheduler_router skep_digest PkgConfig::openssl skep_net skep_proto skep_config skep_common PkgConfig::libuv)
+  LINK scheduler_router skep_injector skep_digest PkgConfig::openssl skep_net skep_proto skep_config skep_common PkgConfig::libuv)
 
 skep_library(scheduler_web_routing
   SOURCES proxy/function_login.c base/page_login.c proxy/route_table.c

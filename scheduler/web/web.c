@@ -2,6 +2,7 @@
 
 #include "common/check.h"
 #include "common/dates.h"
+#include "common/injector/injector.h"
 #include "common/join/certificate.h"
 #include "common/log.h"
 #include "common/mem.h"
@@ -27,7 +28,8 @@ struct web {
     const struct web_plan *plan;
     struct certificate certificate;
     struct endpoints endpoints;
-    uint64_t shown_stamp; /* of the files of http.certificate and http.key */
+    struct injector *injector; /* NULL: it is no gateway of the cluster, or it stops */
+    uint64_t shown_stamp;      /* of the files of http.certificate and http.key */
     uv_signal_t signals[SIGNALS];
     uv_timer_t look;
     uint64_t stop_end_ms; /* 0 until a signal stops the gateway */
@@ -175,6 +177,35 @@ static void on_look(uv_timer_t *timer)
     }
 }
 
+/* ---- The faults of exercises ---- */
+
+static void on_cut_clients(void *data, bool is_cut)
+{
+    const struct web *w = data;
+    http_server_cut(w->front.http, is_cut);
+}
+
+static void faults_open(struct web *w)
+{
+    const struct web_config *c = w->plan->config;
+    const struct injector_config config = {.allow = c->drill.allow,
+                                           .file = c->drill.file,
+                                           .data = c->data,
+                                           .cut_clients = on_cut_clients,
+                                           .owner = w};
+    w->injector = mem_must(injector_new(w->front.loop, &config));
+    upstream_obey_drills(w->front.upstream, w->injector);
+}
+
+static void faults_close(struct web *w)
+{
+    if (w->injector != NULL) {
+        upstream_obey_drills(w->front.upstream, NULL);
+        injector_close(w->injector);
+        w->injector = NULL;
+    }
+}
+
 /* ---- Stopping ---- */
 
 static void on_stopped(void *data);
@@ -211,6 +242,7 @@ static void on_signal(uv_signal_t *signal, int number)
     struct web *w = signal->data;
     if (number != SIGHUP || w->plan->own_token != NULL) {
         LOG_INFO("stopping", LOG_INT("signal", number));
+        faults_close(w);
         /* A second signal ends the wait. */
         w->stop_end_ms = uv_now(w->front.loop) +
                          (w->stop_end_ms == 0 ? w->plan->config->http_shutdown_timeout_ms : 0);
@@ -266,6 +298,9 @@ static struct status serving_start(struct web *w, struct errmsg *msg)
     if (w->plan->preview == NULL) {
         upstream_watch_leader(w->front.upstream);
     }
+    if (!plain) {
+        faults_open(w);
+    }
     if (!plain && !c->relay) {
         TRY(upstream_route(w->front.upstream, &own,
                            &(struct upstream_routing){c->listen, c->advertise, on_addressed, w},
@@ -303,6 +338,7 @@ struct status web_run(const struct web_plan *plan, struct errmsg *msg)
     handles_start(&w);
     struct status s = serving_start(&w, msg);
     if (!status_is_ok(s)) {
+        faults_close(&w);
         http_server_stop(w.front.http, on_stopped);
     }
     (void)uv_run(&loop, UV_RUN_DEFAULT);

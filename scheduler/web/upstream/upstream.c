@@ -2,12 +2,14 @@
 
 #include "common/build_version.h"
 #include "common/check.h"
+#include "common/injector/injector.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/own_machine.h"
 #include "common/runner/item_kind.h"
 #include "proto/call_lane.h"
 #include "proto/codec.h"
+#include "proto/drill.h"
 #include "proto/farewell.h"
 #include "proto/holds.h"
 #include "proto/resend.h"
@@ -609,6 +611,29 @@ static void hello_take(struct upstream *u, struct upstream_scheduler *from, cons
     }
 }
 
+/* An order counts only from the leader. A stop needs no quorum, so it counts from any scheduler. */
+static void drill_take(struct upstream *u, const struct upstream_scheduler *from,
+                       const struct message *m)
+{
+    struct message answer = {.type = MESSAGE_DRILL_STATE, .request = m->request};
+    if (from->leads || m->drill.stop) {
+        injector_take(u->injector, &m->drill, &answer.drill_state);
+    } else {
+        answer.drill_state = (struct drill_state){.run = m->drill.run,
+                                                  .step = m->drill.step,
+                                                  .state = DRILL_REFUSED,
+                                                  .message = "it follows another leader"};
+    }
+    if (m->request != 0) {
+        (void)upstream_send_now(u, from->link, NULL, &answer);
+    }
+}
+
+void upstream_obey_drills(struct upstream *u, struct injector *injector)
+{
+    u->injector = injector;
+}
+
 static void on_open(void *data, struct link *l)
 {
     struct upstream *u = data;
@@ -639,6 +664,8 @@ static void on_message(void *data, struct link *l, struct bytes payload)
     } else if (m.type == MESSAGE_ROUTER_NEWS || m.type == MESSAGE_ROUTE_UPDATE ||
                m.type == MESSAGE_LEAD) {
         upstream_router_hear(u, &m);
+    } else if (m.type == MESSAGE_DRILL) {
+        drill_take(u, from, &m);
     } else if (m.request == REQUEST_LEADER_CHECK) {
         upstream_leader_check_take(u, from, &m);
     } else {

@@ -29,6 +29,7 @@ enum {
     UPSTREAM_ANSWER_MS = 30 * 1000, /* that a question or an action may take, beside its wait */
 };
 
+struct injector;
 struct upstream;
 struct upstream_scheduler;
 
@@ -98,6 +99,8 @@ bool upstream_serves_offline(const struct upstream *u);
 bool upstream_permits(const struct upstream *u, const char *credential, const char *function);
 /* Takes no further calls of functions from agents. Returns whether the open ones have ended. */
 bool upstream_drain_agent_calls(struct upstream *u);
+/* Passes the orders of exercises to the injector, which is borrowed until NULL replaces it. */
+void upstream_obey_drills(struct upstream *u, struct injector *injector);
 /* No request may be under way. The memory goes when the loop has run. */
 void upstream_close(struct upstream *u);
 /* For connections from now on. */

@@ -28,6 +28,7 @@ struct upstream {
     unsigned ticks, quick_ticks_left;
     struct link_hub *hub;
     struct upstream_router *router; /* NULL: the leader relays all calls */
+    struct injector *injector;      /* NULL: drills are refused */
     struct upstream_scheduler schedulers[UPSTREAM_SCHEDULERS_MAX];
     size_t count, configured;
     size_t leader; /* as far as is known */

@@ -211,6 +211,29 @@ static void a_cut_spares_users_gateways_and_exceptions(void **state)
     assert_false(fault_order_affects(&o, &(struct identity){.role = ROLE_AGENT, .name = {"n2"}}));
 }
 
+static void cut_note(void *owner, bool is_cut)
+{
+    char *notes = owner;
+    notes[strlen(notes)] = is_cut ? 'c' : 'e';
+}
+
+static void a_gateway_loses_its_clients_only_if_the_order_says_so(void **state)
+{
+    (void)state;
+    static char notes[8];
+    reopen(&(struct injector_config){
+        .allow = FAULT_SET_ALL, .data = "/nonexistent", .cut_clients = cut_note, .owner = notes});
+    (void)take(order("net.cut", 1, 5));
+    (void)uv_run(&loop, UV_RUN_DEFAULT);
+    assert_string_equal(notes, "");
+    struct drill d = order("net.cut", 2, 5);
+    d.args = &(struct pair){.key = "clients", .value = "true"};
+    d.args_count = 1;
+    (void)take(d);
+    (void)uv_run(&loop, UV_RUN_DEFAULT);
+    assert_string_equal(notes, "ce");
+}
+
 /* The set that an agent.yaml with these further lines allows; -1: it is invalid. */
 static int allowed_by(const char *lines, struct errmsg *msg)
 {
@@ -252,6 +275,7 @@ int main(void)
         WITH_INJECTOR(a_stop_ends_the_faults_of_its_run),
         WITH_INJECTOR(the_oldest_step_is_forgotten),
         WITH_INJECTOR(the_exit_of_a_child_does_not_end_a_pause),
+        WITH_INJECTOR(a_gateway_loses_its_clients_only_if_the_order_says_so),
         cmocka_unit_test(a_cut_spares_users_gateways_and_exceptions),
         cmocka_unit_test(a_configuration_allows_only_what_it_names),
     };
