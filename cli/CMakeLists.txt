@@ -196,6 +196,7 @@ skep_library(skep_cli
     exercise/exercise_steps.c
     exercise/exercise_value.c
     exercise/findings.c
+    exercise/hosts.c
     exercise/inventory.c
     exercise/lease.c
     exercise/measure.c
@@ -220,6 +221,8 @@ skep_library(skep_cli
     exercise/trial.c
     exercise/trial_plan.c
     exercise/trial_plan_print.c
+    exercise/url_load.c
+    exercise/urls.c
     exercise/user_functions.c
     exercise/user_traffic.c
     exercise/verdict.c

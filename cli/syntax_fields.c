@@ -44,6 +44,7 @@ const struct option_field option_fields[] = {
     FLAG("payloads", 0, payloads),
     FLAG("no-payloads", 0, no_payloads), FLAG("quick", 0, quick),
     TEXT("scale", 0, scale), TEXT("share", 0, share), TEXT("zone", 0, zone),
+    TEXT("host", 0, host), TEXT("gateway", 0, gateway),
     COMMANDS_OF("check", check), TEXTS("except", except),
     FLAG("all", 0, all), FLAG("apply", 0, apply), FLAG("at-once", 0, at_once),
     FLAG("no-trial", 0, no_trial), FLAG("no-images", 0, no_images),

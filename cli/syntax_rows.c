@@ -28,6 +28,8 @@ static const struct verb_option common[] = {
     OPT("except", "FUNCTION|ID", "Do not evaluate it, and let its sandboxes end (repeatable)"),    \
     OPT("node", "NAME", "Use this node instead of the nodes that the file selects"),               \
     OPT("zone", "VALUE", "Use this value for the label that the file selects"),                    \
+    OPT("host", "NAME", "Use this host instead of the host that the file selects"),                \
+    OPT("gateway", "NAME", "Use this gateway instead of the gateway that the file selects"),       \
     OPT("share", "PERCENT", "Share of the attempts or nodes that the faults hit"),                 \
     OPT("scale", "FACTOR", "Shorten the faults and the load, such as by 0.25"),                    \
     OPT("file", "BACKUP", "Backup to restore in a rehearsal (default latest)"),                    \

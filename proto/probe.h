@@ -8,6 +8,7 @@
 #define PROBE_NAMESPACE "exercises"
 #define PROBE_FUNCTION PROBE_NAMESPACE "/once"
 #define PROBE_WEB PROBE_NAMESPACE "/web"
+#define PROBE_WEB_LABEL "web--" PROBE_NAMESPACE /* of its default host */
 
 /* The WebSocket of PROBE_WEB has one key (the example of RFC 6455), and one frame each way. */
 #define PROBE_SOCKET_KEY "dGhlIHNhbXBsZSBub25jZQ=="

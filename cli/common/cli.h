@@ -49,7 +49,7 @@ struct options {
     int save, apply, days;
     char *every, *keep, *credentials, *endpoint, *endpoint_ca, *region;
     int payloads, no_payloads, instance_role, partial;
-    char *zone, *share, *scale, *check, *except;
+    char *zone, *host, *gateway, *share, *scale, *check, *except;
     char *grep, *range, *state, *month, *by;
     int attempt, limit, no_wait;
     int locked, rebuild, remote, verbose;

@@ -4,9 +4,11 @@
 #include "cli/exercise/checks.h"
 #include "common/hash.h"
 #include "common/mem.h"
+#include "common/pki/host_list.h"
 #include "proto/probe.h"
 
 #include <ctype.h>
+#include <stdlib.h>
 #include <string.h>
 
 struct aim {
@@ -37,10 +39,29 @@ static bool has_word(const char *text, const char *word, size_t size, const char
     return false;
 }
 
-bool aims_command_names(const char *command, const char *function, const char *url)
+/* Whether the text has HOST:PORT with any host. */
+static bool has_port(const char *text, uint64_t port)
 {
-    const char *host = strstr(url, "//");
+    for (const char *at = text; port != 0 && (at = strchr(at, ':')) != NULL; at++) {
+        const bool follows_host = at > text && !isspace((unsigned char)at[-1]);
+        if (follows_host && isdigit((unsigned char)at[1]) && strtoull(at + 1, NULL, 10) == port) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool aims_command_names(const char *command, const char *function, const struct record *row)
+{
+    const char *hosts = record_value(row, "hosts");
+    for (char host[HOST_LIST_ENTRY_BYTES]; host_list_next(&hosts, host);) {
+        if (has_word(command, host, strlen(host), "-_.")) {
+            return true;
+        }
+    }
+    const char *host = strstr(record_value(row, "url"), "//");
     return has_word(command, function, strlen(function), "-_./") ||
+           has_port(command, record_number(row, "port")) ||
            (host != NULL && has_word(command, host + 2, strcspn(host + 2, "/"), "-_."));
 }
 
@@ -51,7 +72,7 @@ static void callee_add(struct trial_callees *callees, const char *function)
     }
 }
 
-static struct aim *aim_get(struct reading *r, const char *function, const char *url)
+static struct aim *aim_get(struct reading *r, const char *function, const struct record *row)
 {
     struct trial *t = r->trial;
     struct aim *a;
@@ -63,7 +84,7 @@ static struct aim *aim_get(struct reading *r, const char *function, const char *
     a->function = trial_text(t, "%s", function);
     HASH_ADD_KEYPTR(hh, r->aims, a->function, (unsigned)strlen(a->function), a);
     for (size_t i = 0; i < t->exercise->checks_count; i++) {
-        if (aims_command_names(r->commands[i], function, url)) {
+        if (aims_command_names(r->commands[i], function, row)) {
             callee_add(&t->callees[i], a->function);
         }
     }
@@ -73,7 +94,7 @@ static struct aim *aim_get(struct reading *r, const char *function, const char *
 static void outage_take(void *data, const struct record *row)
 {
     const char *name = record_value(row, "name");
-    aim_get(data, name, record_value(row, "url"))->has_traffic =
+    aim_get(data, name, row)->has_traffic =
         record_is(row, "has_traffic", "true") && !probe_is(name);
 }
 
@@ -81,7 +102,7 @@ static void instance_take(void *data, const struct record *row)
 {
     struct reading *r = data;
     struct trial *t = r->trial;
-    const struct aim *a = aim_get(r, record_value(row, "function"), "");
+    const struct aim *a = aim_get(r, record_value(row, "function"), &(struct record){0});
     if (record_is(row, "state", "stopping")) {
         return;
     }
@@ -100,7 +121,7 @@ static bool selects_nodes(const struct exercise *e)
 {
     for (const struct exercise_step *s = e->steps; s < e->steps + e->steps_count; s++) {
         if (s->on.nodes_count + s->on.any_nodes + s->on.share_nodes > 0 ||
-            s->on.label_key != NULL) {
+            s->on.label_key != NULL || s->on.any_host || s->on.hosts_count > 0) {
             return true;
         }
     }

@@ -11,6 +11,7 @@
 #include "cli/exercise/sandboxes.h"
 #include "cli/exercise/targets.h"
 #include "cli/exercise/trial_plan.h"
+#include "cli/exercise/url_load.h"
 #include "cli/exercise/user_traffic.h"
 #include "cli/exercise/verdict.h"
 #include "cli/exercise/web_load.h"
@@ -42,6 +43,7 @@ struct conductor {
     struct observer observer;
     struct measure *measure; /* NULL: no load */
     struct web_load *web;
+    struct url_load *urls;
     struct checks *checks;
     uint64_t load_us; /* when the load began */
     uint64_t fault_ended_us;
@@ -243,7 +245,7 @@ static bool may_recover(struct conductor *c, size_t step)
     const struct trial_step *s = &c->trial->steps[step];
     const struct span span = trial_step_span(s, trial_now_us(c->trial));
     return checks_may_recover(c->checks, span) || measure_may_recover(c->measure, span) ||
-           web_load_may_recover(c->web, span) ||
+           web_load_may_recover(c->web, span) || url_load_may_recover(c->urls, span) ||
            user_functions_may_recover(&c->observer.functions, c->trial, step);
 }
 
@@ -329,6 +331,11 @@ static void fault_run(struct conductor *c, size_t step)
     if (!s->took_effect) {
         trial_decide(t, VERDICT_NOT_MEASURED, "step %zu (%s) showed no effect: %s", step + 1,
                      step_fault_name(s->step->fault), s->evidence);
+    }
+    if (s->step->fault == STEP_HOST_LOST) {
+        trial_note(t,
+                   "host.lost cuts off Skep's daemons. Other programs of the host go on, such as "
+                   "a database or a proxy, and so does this command if it runs there.");
     }
     if (s->step->fault == STEP_DISK_FULL) {
         trial_note(t,
@@ -416,7 +423,7 @@ static void load_start(struct conductor *c)
     if (!exercise_has_load(t->exercise)) {
         return;
     }
-    if (!status_is_ok(measure_start(&c->measure, c->stage->cli, c->stage->client, t, &msg))) {
+    if (!status_is_ok(measure_start(&c->measure, c->stage, &msg))) {
         trial_decide(t, VERDICT_NOT_MEASURED, "the load did not start: %s", msg.text);
         return;
     }
@@ -430,8 +437,7 @@ static void idle_targets_note(struct conductor *c)
     struct trial *t = c->trial;
     for (size_t i = 0; i < t->steps_count; i++) {
         const struct trial_step *s = &t->steps[i];
-        const enum step_fault fault = s->step->fault;
-        if (!s->took_effect || (fault != STEP_NODE_LOST && fault != STEP_ZONE_LOST)) {
+        if (!s->took_effect || !step_loses(s->step) || !step_has_kind(s, TARGET_AGENT)) {
             continue;
         }
         struct measure_window w;
@@ -501,6 +507,7 @@ static void live_run(struct conductor *c)
     struct trial *t = c->trial;
     uint64_t dead_before = 0, dead = 0;
     load_start(c);
+    c->urls = url_load_start(t, c->stage->client, c->stage->context.ca);
     const bool counted =
         t->exercise->criteria[CRITERION_DEAD].set &&
         status_is_ok(user_dead_read(c->link, exercise_function(t->exercise), &dead_before, NULL));
@@ -514,6 +521,7 @@ static void live_run(struct conductor *c)
     t->ended_us = trial_now_us(t);
     checks_finish(c->checks, t, &c->observer.functions);
     user_functions_finish(&c->observer.functions, t);
+    url_load_finish(c->urls, t);
     web_load_finish(c->web, t);
     if (c->measure != NULL) {
         measure_finish(c->measure, t);
@@ -556,6 +564,45 @@ void conductor_check(struct stage *stage)
     trial_plan_judge(&stage->trial);
 }
 
+static bool context_has(const struct context *k, const char *address)
+{
+    for (uint32_t i = 0; i < k->schedulers_count; i++) {
+        if (strcmp(k->schedulers[i], address) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void context_add(struct stage *stage, const char *address)
+{
+    struct context *k = &stage->context;
+    if (k->schedulers_count < CLIENT_ADDRESSES_MAX && !context_has(k, address)) {
+        k->schedulers[k->schedulers_count++] =
+            mem_must(arena_text(&stage->trial.arena, address, strlen(address)));
+    }
+}
+
+/* The user's context may list only a scheduler that a fault hits, as on a cluster's first
+ * machine. */
+static struct status link_widen(struct stage *stage, struct errmsg *msg)
+{
+    const struct view *v = &stage->view;
+    stage->context = *stage->link.context;
+    stage->context.schedulers = stage->addresses;
+    stage->context.schedulers_count = 0;
+    for (size_t i = 0; client_address(stage->link.client, i) != NULL; i++) {
+        context_add(stage, client_address(stage->link.client, i));
+    }
+    for (size_t i = 0; i < v->schedulers_count && v->schedulers_count > 1; i++) {
+        if (v->schedulers[i].answered) {
+            context_add(stage, v->schedulers[i].address);
+        }
+    }
+    leader_link_close(&stage->link);
+    return leader_link_open(&stage->link, &stage->context, msg);
+}
+
 struct status conductor_run(struct stage *stage, const char *directory, struct errmsg *msg)
 {
     struct trial *t = &stage->trial;
@@ -564,6 +611,7 @@ struct status conductor_run(struct stage *stage, const char *directory, struct e
                           .link = &stage->link,
                           .observer = {.trial = t, .link = &stage->link, .plan = &stage->view}};
     signals_catch();
+    TRY(link_widen(stage, msg));
     struct status s = orders_begin(c.link, t, msg);
     if (orders_is_refusal(s, msg)) {
         trial_decide(t, VERDICT_REFUSED, "%s", msg->text);

@@ -18,6 +18,8 @@ struct stage {
     struct cli *cli;
     struct client *client; /* for the load's setup and for procedures */
     struct leader_link link;
+    struct context context; /* the user's, with the addresses of all schedulers */
+    char *addresses[CLIENT_ADDRESSES_MAX];
     struct view view;
     struct trial trial;
 };

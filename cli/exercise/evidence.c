@@ -75,12 +75,14 @@ void evidence_observe(struct evidence *e, const struct view *v, uint64_t now_us)
         const char *target = e->step->targets[i], *name = target_strip(target, TARGET_SCHEDULER);
         const struct view_scheduler *s = view_scheduler_find(v, name);
         const struct view_node *n = view_node_find(v, target_strip(target, TARGET_AGENT));
+        const struct view_gateway *g = view_gateway_find(v, target_strip(target, TARGET_GATEWAY));
         struct sighting *seen = &e->sightings[i];
         seen->silent += name != NULL && (s == NULL || !s->answered);
         if (s != NULL && led) {
             seen->disconnected += !s->connected;
             seen->lagging += s->applied + lag_expected(e, v, now_us) <= v->commit;
         }
+        seen->away += g != NULL && !g->is_ready;
         if (n != NULL) {
             seen->away += n->state >= VIEW_AWAY;
             seen->lost += n->state == VIEW_LOST;
@@ -103,8 +105,8 @@ static const char *absence(const struct evidence *e, size_t target)
     if (fault == STEP_NODE_DRAIN) {
         return seen->draining > 0 ? "was draining" : NULL;
     }
-    if (target_strip(e->step->targets[target], TARGET_AGENT) != NULL) {
-        const bool must_be_lost = fault == STEP_NODE_LOST || fault == STEP_ZONE_LOST;
+    if (target_strip(e->step->targets[target], TARGET_SCHEDULER) == NULL) {
+        const bool must_be_lost = step_loses(e->step->step);
         return seen->lost >= CERTAIN_VIEWS                        ? "was lost"
                : seen->away >= (must_be_lost ? CERTAIN_VIEWS : 1) ? "was disconnected"
                                                                   : NULL;

@@ -189,7 +189,7 @@ static const char *criterion_lacks(const struct exercise *e, enum criterion c)
     if (c == CRITERION_CUT || c == CRITERION_LEAKED) {
         return e->load.web_milli > 0 ? NULL : "load.web";
     }
-    if (c == CRITERION_RTO && e->checks_count > 0) {
+    if (c == CRITERION_RTO && (e->checks_count > 0 || exercise_selects_hosts(e))) {
         return NULL;
     }
     if (c == CRITERION_CALL_ERRORS) {

@@ -57,11 +57,13 @@ enum criterion {
 struct selector {
     bool leader, follower, all_schedulers;
     const char *schedulers[EXERCISE_NAMES_MAX], *nodes[EXERCISE_NAMES_MAX];
-    size_t schedulers_count, nodes_count;
-    uint64_t any_nodes;      /* so many nodes */
-    uint64_t share_nodes;    /* this share of the nodes, rounded up */
-    const char *label_key;   /* NULL: no label */
-    const char *label_value; /* NULL: the value that the function's node has */
+    const char *gateways[EXERCISE_NAMES_MAX], *hosts[EXERCISE_NAMES_MAX];
+    size_t schedulers_count, nodes_count, gateways_count, hosts_count;
+    bool any_gateway, any_host; /* the one whose loss proves the most */
+    uint64_t any_nodes;         /* so many nodes */
+    uint64_t share_nodes;       /* this share of the nodes, rounded up */
+    const char *label_key;      /* NULL: no label */
+    const char *label_value;    /* NULL: the value that the function's node has */
     /* The target of calls.fail and calls.slow, where NULL is the probe function. In other steps,
      * the function whose nodes are chosen, and which must pass; may be NULL. */
     const char *function;
@@ -75,6 +77,8 @@ enum step_fault {
     STEP_NET_SLOW,
     STEP_NODE_LOST,
     STEP_ZONE_LOST,
+    STEP_GATEWAY_LOST,
+    STEP_HOST_LOST,
     STEP_NODE_DRAIN,
     STEP_DISK_FULL,
     STEP_DISK_SLOW,
@@ -139,7 +143,11 @@ void exercise_close(struct exercise *e);
 
 /* Whether the fault takes its targets out of service. */
 bool step_removes(const struct exercise_step *s);
+/* Whether the fault cuts its targets off from every daemon, and gateways from their clients. */
+bool step_loses(const struct exercise_step *s);
 bool step_hits_function(const struct exercise_step *s);
+/* Whether a step selects a gateway or a host. */
+bool exercise_selects_hosts(const struct exercise *e);
 bool exercise_has_load(const struct exercise *e);
 /* The function whose calls the steps hit, which the record names; NULL: none. */
 const char *exercise_function(const struct exercise *e);

@@ -116,6 +116,8 @@ static struct status aim_set(struct exercise *e, const char *function, struct er
         s->on.any_nodes += s->on.nodes_count > 0 && s->on.any_nodes + s->on.share_nodes == 0;
         s->on.nodes_count = 0;
         s->on.label_value = NULL;
+        s->on.any_host = s->on.any_host || s->on.hosts_count > 0;
+        s->on.hosts_count = 0;
     }
     return e->steps_count > 0 ? status_ok() : unused(e, "--function", "a fault", msg);
 }
@@ -164,6 +166,34 @@ static struct status node_set(struct exercise *e, const char *node, struct errms
         }
     }
     return used ? status_ok() : unused(e, "--node", "the selector node or nodes", msg);
+}
+
+static struct status host_set(struct exercise *e, const char *host, struct errmsg *msg)
+{
+    bool used = false;
+    for (struct exercise_step *s = e->steps; s < e->steps + e->steps_count; s++) {
+        if (s->on.any_host || s->on.hosts_count > 0) {
+            s->on.any_host = false;
+            s->on.hosts[0] = host;
+            s->on.hosts_count = 1;
+            used = true;
+        }
+    }
+    return used ? status_ok() : unused(e, "--host", "the selector host", msg);
+}
+
+static struct status gateway_set(struct exercise *e, const char *gateway, struct errmsg *msg)
+{
+    bool used = false;
+    for (struct exercise_step *s = e->steps; s < e->steps + e->steps_count; s++) {
+        if (s->on.any_gateway || s->on.gateways_count > 0) {
+            s->on.any_gateway = false;
+            s->on.gateways[0] = gateway;
+            s->on.gateways_count = 1;
+            used = true;
+        }
+    }
+    return used ? status_ok() : unused(e, "--gateway", "the selector gateway", msg);
 }
 
 static struct status zone_set(struct exercise *e, const char *zone, struct errmsg *msg)
@@ -267,6 +297,8 @@ struct status exercise_adjust(struct exercise *e, const struct options *o, struc
     TRY(o->except == NULL ? status_ok() : excepted_set(e, o->except, o->in, msg));
     TRY(o->function == NULL ? status_ok() : function_set(e, o->function, msg));
     TRY(o->node == NULL ? status_ok() : node_set(e, o->node, msg));
+    TRY(o->host == NULL ? status_ok() : host_set(e, o->host, msg));
+    TRY(o->gateway == NULL ? status_ok() : gateway_set(e, o->gateway, msg));
     TRY(o->zone == NULL ? status_ok() : zone_set(e, o->zone, msg));
     TRY(o->share == NULL ? status_ok() : share_set(e, o->share, msg));
     return o->scale == NULL ? status_ok() : scale_set(e, o->scale, msg);

@@ -20,11 +20,14 @@ enum trait {
     ON_SCHEDULERS = 1 << 0,
     ON_NODES = 1 << 1,
     ON_FUNCTION = 1 << 2,
-    ON_DAEMONS = ON_SCHEDULERS | ON_NODES,
+    ON_GATEWAYS = 1 << 7,
+    ON_HOSTS = 1 << 8,
+    ON_DAEMONS = ON_SCHEDULERS | ON_NODES | ON_GATEWAYS | ON_HOSTS,
     HAS_DELAY = 1 << 3,
     HAS_SHARE = 1 << 4,
     HAS_FROM = 1 << 5,
     REMOVES = 1 << 6,
+    LOSES = 1 << 9,
 };
 
 static const struct {
@@ -36,9 +39,12 @@ static const struct {
     [STEP_PROCESS_KILL] = {"process.kill", ON_DAEMONS | REMOVES, 0},
     [STEP_PROCESS_PAUSE] = {"process.pause", ON_DAEMONS | REMOVES, PAUSE_MS_MAX},
     [STEP_NET_CUT] = {"net.cut", ON_DAEMONS | HAS_FROM | REMOVES, DRILL_HOLD_MS_MAX},
-    [STEP_NET_SLOW] = {"net.slow", ON_DAEMONS | HAS_FROM | HAS_DELAY, DRILL_HOLD_MS_MAX},
-    [STEP_NODE_LOST] = {"node.lost", ON_NODES | REMOVES, DRILL_HOLD_MS_MAX},
-    [STEP_ZONE_LOST] = {"zone.lost", ON_DAEMONS | REMOVES, DRILL_HOLD_MS_MAX},
+    [STEP_NET_SLOW] = {"net.slow", ON_SCHEDULERS | ON_NODES | HAS_FROM | HAS_DELAY,
+                       DRILL_HOLD_MS_MAX},
+    [STEP_NODE_LOST] = {"node.lost", ON_NODES | REMOVES | LOSES, DRILL_HOLD_MS_MAX},
+    [STEP_ZONE_LOST] = {"zone.lost", ON_DAEMONS | REMOVES | LOSES, DRILL_HOLD_MS_MAX},
+    [STEP_GATEWAY_LOST] = {"gateway.lost", ON_GATEWAYS | REMOVES | LOSES, DRILL_HOLD_MS_MAX},
+    [STEP_HOST_LOST] = {"host.lost", ON_HOSTS | REMOVES | LOSES, DRILL_HOLD_MS_MAX},
     [STEP_NODE_DRAIN] = {FAULT_NODE_DRAIN, ON_NODES | REMOVES, DRILL_HOLD_MS_MAX},
     [STEP_DISK_FULL] = {"disk.full", ON_SCHEDULERS, DRILL_HOLD_MS_MAX},
     [STEP_DISK_SLOW] = {"disk.slow", ON_SCHEDULERS | HAS_DELAY, DRILL_HOLD_MS_MAX},
@@ -56,6 +62,21 @@ bool step_removes(const struct exercise_step *s)
     return (faults[s->fault].traits & REMOVES) != 0;
 }
 
+bool step_loses(const struct exercise_step *s)
+{
+    return (faults[s->fault].traits & LOSES) != 0;
+}
+
+bool exercise_selects_hosts(const struct exercise *e)
+{
+    for (const struct exercise_step *s = e->steps; s < e->steps + e->steps_count; s++) {
+        if (s->on.any_gateway || s->on.any_host || s->on.gateways_count + s->on.hosts_count > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool step_hits_function(const struct exercise_step *s)
 {
     return (faults[s->fault].traits & ON_FUNCTION) != 0;
@@ -63,11 +84,30 @@ bool step_hits_function(const struct exercise_step *s)
 
 /* ---- Selectors ---- */
 
-/* kind: "scheduler", "node" or "function". */
+/* Finds the selector's list of names for a kind of target. */
+static const char **names_of(struct selector *on, const char *kind, size_t **count)
+{
+    if (strcmp(kind, "node") == 0) {
+        *count = &on->nodes_count;
+        return on->nodes;
+    }
+    if (strcmp(kind, "gateway") == 0) {
+        *count = &on->gateways_count;
+        return on->gateways;
+    }
+    if (strcmp(kind, "host") == 0) {
+        *count = &on->hosts_count;
+        return on->hosts;
+    }
+    *count = &on->schedulers_count;
+    return on->schedulers;
+}
+
+/* kind: a word of `named`. */
 static struct status name_add(const struct exercise_reader *r, const struct yamlnode *n,
                               const char *kind, const char *text, struct selector *on)
 {
-    const bool function = strcmp(kind, "function") == 0, node = strcmp(kind, "node") == 0;
+    const bool function = strcmp(kind, "function") == 0;
     struct name name;
     text = function ? qname_strip_default(text) : text;
     struct status s =
@@ -78,24 +118,26 @@ static struct status name_add(const struct exercise_reader *r, const struct yaml
     if (function && on->function != NULL) {
         return VALUE_FAIL(r, n, "a step takes only one function");
     }
-    size_t *count = node ? &on->nodes_count : &on->schedulers_count;
+    size_t *count;
+    const char **names = names_of(on, kind, &count);
     if (function) {
         on->function = text;
     } else if (*count < EXERCISE_NAMES_MAX) {
-        (node ? on->nodes : on->schedulers)[(*count)++] = text;
+        names[(*count)++] = text;
     } else {
         return VALUE_FAIL(r, n, "more than %d names; use a label", EXERCISE_NAMES_MAX);
     }
     return status_ok();
 }
 
-static const char *const named[] = {"scheduler", "node", "function"};
+static const char *const named[] = {"scheduler", "node", "function", "gateway", "host"};
 
 static struct status selector_word(const struct exercise_reader *r, const struct yamlnode *n,
                                    struct selector *on, bool *probe)
 {
-    static const char *const words[] = {"leader",         "follower",  "schedulers",    "probe",
-                                        "scheduler:NAME", "node:NAME", "function:NAME", NULL};
+    static const char *const words[] = {
+        "leader",         "follower",  "schedulers",    "probe",        "gateway",   "host",
+        "scheduler:NAME", "node:NAME", "function:NAME", "gateway:NAME", "host:NAME", NULL};
     const char *text = "";
     TRY(value_text(r, n, &text));
     for (size_t i = 0; i < sizeof named / sizeof named[0]; i++) {
@@ -104,7 +146,8 @@ static struct status selector_word(const struct exercise_reader *r, const struct
             return name_add(r, n, named[i], text + size + 1, on);
         }
     }
-    bool *const flags[] = {&on->leader, &on->follower, &on->all_schedulers, probe};
+    bool *const flags[] = {&on->leader, &on->follower,    &on->all_schedulers,
+                           probe,       &on->any_gateway, &on->any_host};
     size_t at = 0;
     TRY(value_word(r, n, words, &at));
     *flags[at] = true;
@@ -128,7 +171,8 @@ static struct status selector_amount(const struct exercise_reader *r, const stru
 static struct status selector_mapping(const struct exercise_reader *r, const struct yamlnode *n,
                                       struct selector *on)
 {
-    static const char *const keys[] = {"scheduler", "node", "nodes", "label", "function", NULL};
+    static const char *const keys[] = {"scheduler", "node",    "nodes", "label",
+                                       "function",  "gateway", "host",  NULL};
     TRY(value_mapping(r, n, keys));
     for (size_t i = 0; i < sizeof named / sizeof named[0]; i++) {
         const struct yamlnode *list = value_child(n, named[i]);
@@ -154,6 +198,26 @@ static struct status selector_mapping(const struct exercise_reader *r, const str
     return value_text(r, label->first, &on->label_value);
 }
 
+static const char *kinds_text(unsigned takes)
+{
+    switch (takes) {
+    case ON_FUNCTION:
+        return "probe or function:NAME";
+    case ON_NODES:
+        return "nodes";
+    case ON_SCHEDULERS:
+        return "schedulers";
+    case ON_GATEWAYS:
+        return "gateways";
+    case ON_HOSTS:
+        return "hosts";
+    case ON_SCHEDULERS | ON_NODES:
+        return "schedulers and nodes";
+    default:
+        return "schedulers, nodes, gateways and hosts";
+    }
+}
+
 static struct status selector_read(const struct exercise_reader *r, const struct yamlnode *n,
                                    struct exercise_step *s)
 {
@@ -163,15 +227,23 @@ static struct status selector_read(const struct exercise_reader *r, const struct
         TRY(c->kind == YAMLNODE_MAP ? selector_mapping(r, c, on) : selector_word(r, c, on, &probe));
     }
     /* For a fault of daemons, a function stands for one of its nodes, or as many as `nodes`. */
-    const bool aims = on->function != NULL && (faults[s->fault].traits & ON_NODES) != 0;
-    on->any_nodes += aims && on->any_nodes + on->share_nodes == 0;
+    const unsigned traits = faults[s->fault].traits;
+    const bool aims = on->function != NULL && (traits & (ON_NODES | ON_HOSTS)) != 0;
+    if (aims && s->fault == STEP_HOST_LOST) {
+        on->any_host = true;
+    } else if (aims && !on->any_host && on->any_nodes + on->share_nodes == 0) {
+        on->any_nodes = 1;
+    }
+    const bool gateways = on->any_gateway || on->gateways_count > 0;
+    const bool hosts = on->any_host || on->hosts_count > 0;
     const bool schedulers =
         on->leader || on->follower || on->all_schedulers || on->schedulers_count > 0;
     const bool nodes =
         on->nodes_count + on->any_nodes + on->share_nodes > 0 || on->label_key != NULL;
     const unsigned given = (schedulers ? ON_SCHEDULERS : 0U) | (nodes ? ON_NODES : 0U) |
+                           (gateways ? ON_GATEWAYS : 0U) | (hosts ? ON_HOSTS : 0U) |
                            (probe || (on->function != NULL && !aims) ? ON_FUNCTION : 0U);
-    const unsigned takes = faults[s->fault].traits & (ON_DAEMONS | ON_FUNCTION);
+    const unsigned takes = traits & (ON_DAEMONS | ON_FUNCTION);
     if (given == 0) {
         return VALUE_FAIL(r, n, "an empty selector selects nothing");
     }
@@ -179,11 +251,7 @@ static struct status selector_read(const struct exercise_reader *r, const struct
         return VALUE_FAIL(r, n, "a step takes only one function");
     }
     if ((given & ~takes) != 0) {
-        return VALUE_FAIL(r, n, "%s applies only to %s", faults[s->fault].name,
-                          takes == ON_FUNCTION     ? "probe or function:NAME"
-                          : takes == ON_NODES      ? "nodes"
-                          : takes == ON_SCHEDULERS ? "schedulers"
-                                                   : "schedulers and nodes");
+        return VALUE_FAIL(r, n, "%s applies only to %s", faults[s->fault].name, kinds_text(takes));
     }
     return status_ok();
 }

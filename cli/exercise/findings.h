@@ -33,7 +33,7 @@ struct findings {
     struct gap gaps[FINDINGS_GAPS_MAX];
     size_t gaps_count;
     bool overflowed;   /* requests or gaps were too many to record */
-    size_t schedulers; /* that the client knows */
+    size_t schedulers; /* of the cluster */
     struct recheck recheck;
     struct buffer journal;
     struct outage recovery[EXERCISE_STEPS_MAX]; /* of ordered faults, after findings_apply */

@@ -1,5 +1,6 @@
 #include "cli/exercise/measure.h"
 
+#include "cli/exercise/conductor.h"
 #include "cli/exercise/workload.h"
 #include "cli/load/load.h"
 #include "common/check.h"
@@ -37,7 +38,6 @@ struct measure {
     struct client *client;
     const struct trial *trial;
     struct context context;
-    char *addresses[LOAD_SERVERS_MAX];
     struct stream spawns, calls;
     FILE *journal; /* in memory, so that a killed run leaves no file */
     atomic_bool stopping;
@@ -169,23 +169,6 @@ static uint64_t ttl_ms_of(const struct exercise *e)
     return ms < SPAWN_TTL_MS_MAX ? ms : SPAWN_TTL_MS_MAX;
 }
 
-/* The client may have learned of schedulers that the context lacks. */
-static struct status context_take(struct measure *m, struct cli *cli, struct trial *t,
-                                  struct errmsg *msg)
-{
-    const struct context *context = NULL;
-    TRY(context_find(cli->contexts, cli->options.context, &context, msg));
-    m->context = *context;
-    m->context.schedulers = m->addresses;
-    uint32_t count = 0;
-    for (; count < LOAD_SERVERS_MAX && client_address(m->client, count) != NULL; count++) {
-        const char *address = client_address(m->client, count);
-        m->addresses[count] = mem_must(arena_text(&t->arena, address, strlen(address)));
-    }
-    m->findings.schedulers = m->context.schedulers_count = count;
-    return status_ok();
-}
-
 static struct status streams_start(struct measure *m, struct trial *t, struct errmsg *msg)
 {
     const struct exercise_load *load = &t->exercise->load;
@@ -213,18 +196,22 @@ static struct status streams_start(struct measure *m, struct trial *t, struct er
                         msg);
 }
 
-struct status measure_start(struct measure **out, struct cli *cli, struct client *c,
-                            struct trial *t, struct errmsg *msg)
+struct status measure_start(struct measure **out, struct stage *stage, struct errmsg *msg)
 {
-    TRY(probe_deploy(cli, c, t, msg));
+    struct trial *t = &stage->trial;
+    TRY(probe_deploy(stage->cli, stage->client, t, msg));
     struct measure *m = mem_must(mem_zalloc(1, sizeof *m));
-    m->client = c;
+    m->client = stage->client;
+    m->context = stage->context;
+    if (m->context.schedulers_count > LOAD_SERVERS_MAX) {
+        m->context.schedulers_count = LOAD_SERVERS_MAX;
+    }
+    m->findings.schedulers = stage->view.schedulers_count;
     m->trial = t;
     m->spawns = (struct stream){.measure = m, .samples = &m->findings.spawns};
     m->calls = (struct stream){.measure = m, .samples = &m->findings.calls};
     CHECK(pthread_mutex_init(&m->lock, NULL) == 0);
-    struct status s = context_take(m, cli, t, msg);
-    s = status_is_ok(s) ? streams_start(m, t, msg) : s;
+    const struct status s = streams_start(m, t, msg);
     if (!status_is_ok(s)) {
         measure_close(m);
         return s;

@@ -11,16 +11,17 @@
 #include "cli/exercise/probe.h"
 
 struct measure;
+struct stage;
 
 struct measure_window {
     struct measure_counts spawns, calls;
     uint64_t last_ok_us; /* of the whole load */
 };
 
-/* Deploys the probe, waits for a first success, and starts the exercise's load. The cli, the client
- * and the trial are borrowed until measure_close. */
-NODISCARD struct status measure_start(struct measure **out, struct cli *cli, struct client *c,
-                                      struct trial *t, struct errmsg *msg);
+/* Deploys the probe, waits for a first success, and starts the exercise's load. The stage is
+ * borrowed until measure_close. */
+NODISCARD struct status measure_start(struct measure **out, struct stage *stage,
+                                      struct errmsg *msg);
 /* Counts the requests that were planned in [from_us, to_us) of trial_now_us. */
 void measure_window(struct measure *m, uint64_t from_us, uint64_t to_us,
                     struct measure_window *out);

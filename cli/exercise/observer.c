@@ -1,6 +1,7 @@
 #include "cli/exercise/observer.h"
 
 #include "cli/common/cli.h"
+#include "cli/exercise/hosts.h"
 #include "cli/exercise/sandboxes.h"
 #include "cli/exercise/targets.h"
 #include "common/mem.h"
@@ -180,6 +181,10 @@ bool observer_is_healthy(const struct observer *o)
         healthy = before == NULL || before->state >= VIEW_AWAY || n->state <= before->state ||
                   (n->state < VIEW_AWAY && !trial_has_target(o->trial, TARGET_AGENT, n->name.text));
     }
+    for (size_t i = 0; healthy && i < v->gateways_count; i++) {
+        healthy = v->gateways[i].is_ready ||
+                  !trial_has_target(o->trial, TARGET_GATEWAY, v->gateways[i].name.text);
+    }
     return healthy;
 }
 
@@ -189,9 +194,12 @@ static const char *target_absent(const struct view *v, const struct trial_step *
     for (size_t i = 0; i < step->targets_count; i++) {
         const char *scheduler = target_strip(step->targets[i], TARGET_SCHEDULER),
                    *node = target_strip(step->targets[i], TARGET_AGENT);
+        const char *gateway = target_strip(step->targets[i], TARGET_GATEWAY);
         const struct view_node *n = view_node_find(v, node);
+        const struct view_gateway *g = view_gateway_find(v, gateway);
         if ((scheduler != NULL && !is_in_service(view_scheduler_find(v, scheduler))) ||
-            (node != NULL && (n == NULL || n->state >= VIEW_AWAY))) {
+            (node != NULL && (n == NULL || n->state >= VIEW_AWAY)) ||
+            (gateway != NULL && (g == NULL || !g->is_ready))) {
             return step->targets[i];
         }
     }
@@ -220,6 +228,9 @@ const char *observer_obstacle(const struct observer *o, size_t step)
     }
     if (t->exercise->guards.majority && left <= voters / 2) {
         return trial_text(t, "the guard schedulers_left now fails: %zu of %zu", left, voters);
+    }
+    if (hosts_step_takes_all_gateways(t, s, v)) {
+        return "the guard redundant now fails: no other gateway is connected";
     }
     if (t->exercise->guards.healthy && t->during_us == 0 && !observer_is_healthy(o)) {
         return trial_text(t, "the guard healthy now fails: %s; nodes out of service: %zu", v->why,

@@ -16,7 +16,7 @@ enum {
     REPEAT_MS = 100,
     WITHIN_MS = 15000,
     STOP_MS = 3000,
-    OTHER_ARGS_MAX = 10,
+    OTHER_ARGS_MAX = 11,
 };
 
 struct request {
@@ -74,7 +74,7 @@ static struct request step_request(struct trial *t, const char *action, const ch
 {
     const struct trial_step *s = &t->steps[step];
     const struct exercise_step *e = s->step;
-    const bool lost = e->fault == STEP_NODE_LOST || e->fault == STEP_ZONE_LOST;
+    const bool lost = step_loses(e);
     struct request r = request_of(t, action, run, s->targets_count);
     number_add(&r, "step", run[0] == '\0' ? 0 : step + 1);
     text_add(&r, "fault", step_fault_name(lost ? STEP_NET_CUT : e->fault));
@@ -84,6 +84,7 @@ static struct request step_request(struct trial *t, const char *action, const ch
     number_add(&r, "share_milli", e->share / (SHARE_WHOLE / 1000));
     /* Gateways would otherwise go on calling the instances of a lost node. */
     text_add(&r, "from", lost ? "schedulers,agents,web" : e->from);
+    text_add(&r, "clients", lost && step_has_kind(s, TARGET_GATEWAY) ? "true" : NULL);
     text_add(&r, "except", e->fault == STEP_ZONE_LOST ? zone_members(t, s) : NULL);
     if (step_hits_function(e)) {
         text_add(&r, "function", exercise_function(t->exercise));

@@ -13,6 +13,7 @@ enum { REPORT_COLUMNS_MAX = 9 };
 enum report_part {
     REPORT_RUN,
     REPORT_WORKLOAD,
+    REPORT_URLS,
     REPORT_SANDBOXES,
     REPORT_CRITERIA,
     REPORT_STEPS,

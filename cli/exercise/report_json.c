@@ -82,6 +82,10 @@ static void subjects_put(json_t *list, const struct trial *t)
         put(o, "excused", s->excuse != NULL ? json_string(s->excuse) : json_null());
         put(o, "verdict", v != VERDICT_NONE ? json_string(verdict_name(v)) : json_null());
         put(o, "why", json_text(v == VERDICT_NOT_MEASURED ? subject_doubt(s) : ""));
+        if (s->kind == SUBJECT_URL) {
+            put(o, "for", json_text(s->users));
+            put(o, "remedy", s->remedy != NULL ? json_text(s->remedy) : json_null());
+        }
     }
 }
 

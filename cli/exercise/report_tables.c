@@ -146,6 +146,18 @@ static const char *recovery_text(struct report *r, const struct subject *s)
                : duration(r, s->outage.us);
 }
 
+static const char *verdict_text(struct report *r, const struct subject *s)
+{
+    const enum verdict v = subject_verdict(s);
+    if (v == VERDICT_NOT_MEASURED) {
+        return text(r, "%s: %s", verdict_name(v), subject_doubt(s));
+    }
+    if (v == VERDICT_NONE) {
+        return s->remedy != NULL ? "not served; no limit" : "no limit";
+    }
+    return verdict_name(v);
+}
+
 /* The functions come with the longest outage first. */
 static void subjects_rows(struct report *r)
 {
@@ -157,13 +169,11 @@ static void subjects_rows(struct report *r)
         if (s->kind == SUBJECT_FUNCTION && functions++ >= FUNCTIONS_SHOWN_MAX) {
             continue;
         }
-        ROW(r, s->kind == SUBJECT_GATEWAY ? REPORT_GATEWAY : REPORT_WORKLOAD,
-            workload_kind_name(s->kind), s->name, number(r, s->ok),
-            s->is_blind ? "-" : number(r, s->failed), recovery_text(r, s),
-            amount(r, CRITERION_RTO, s->limit),
-            v == VERDICT_NOT_MEASURED ? text(r, "%s: %s", verdict_name(v), subject_doubt(s))
-            : v == VERDICT_NONE       ? "no limit"
-                                      : verdict_name(v))
+        const bool is_url = s->kind == SUBJECT_URL;
+        const enum report_part part = s->kind == SUBJECT_GATEWAY ? REPORT_GATEWAY : REPORT_WORKLOAD;
+        ROW(r, is_url ? REPORT_URLS : part, is_url ? s->users : workload_kind_name(s->kind),
+            s->name, number(r, s->ok), s->is_blind ? "-" : number(r, s->failed),
+            recovery_text(r, s), amount(r, CRITERION_RTO, s->limit), verdict_text(r, s))
             ->verdict = v;
         if (s->detail[0] != '\0') {
             ROW(r, REPORT_RUN, s->name, s->detail);
@@ -270,6 +280,10 @@ static const struct report_table empty_tables[REPORT_PARTS] = {
              "which its work waited or failed, and nothing succeeded. It passes only if a fault "
              "hit it, and it served while that fault lasted.",
          .headings = {"kind", "name", "ok", "failed", "recovery", "limit", "verdict"}},
+    [REPORT_URLS] = {.title = "Your URLs",
+                     .caption = "A browser has only its URL. Skep's clients go on to another "
+                                "gateway. A function's own host gets connections, but no requests.",
+                     .headings = {"for", "url", "ok", "failed", "recovery", "limit", "verdict"}},
     [REPORT_SANDBOXES] = {.title = "Sandboxes that ended",
                           .caption = "Their unsaved files are gone. The criterion lost counts only "
                                      "spawns.",

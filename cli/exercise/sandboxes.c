@@ -31,7 +31,8 @@ static bool is_of_check(struct trial *t, const struct record *row)
     }
     for (size_t i = 0; i < t->exercise->checks_count; i++) {
         if (trial_callees_have(&t->callees[i], function) ||
-            aims_command_names(check_text(t, &t->exercise->checks[i]), function, "")) {
+            aims_command_names(check_text(t, &t->exercise->checks[i]), function,
+                               &(struct record){0})) {
             return true;
         }
     }
@@ -223,9 +224,11 @@ bool sandboxes_step_endangers(const struct trial_step *s, const struct view *v, 
         return step_has_target(s, TARGET_AGENT, node);
     case STEP_NET_CUT:
     case STEP_ZONE_LOST:
+    case STEP_HOST_LOST:
         return network_endangers(s, v, node);
     case STEP_NET_SLOW:
         return s->step->delay_ms >= SILENCE_SHORT_MS && network_endangers(s, v, node);
+    case STEP_GATEWAY_LOST:
     case STEP_NODE_DRAIN: /* It has no deadline. */
     case STEP_DISK_FULL:  /* Faults of disks hit only schedulers. */
     case STEP_DISK_SLOW:

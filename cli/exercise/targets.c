@@ -1,5 +1,7 @@
 #include "cli/exercise/targets.h"
 
+#include "cli/exercise/hosts.h"
+#include "cli/exercise/urls.h"
 #include "common/mem.h"
 #include "proto/drill.h"
 
@@ -34,6 +36,16 @@ bool step_has_kind(const struct trial_step *s, const char *prefix)
 {
     for (size_t i = 0; i < s->targets_count; i++) {
         if (target_strip(s->targets[i], prefix) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool trial_has_kind(const struct trial *t, const char *prefix)
+{
+    for (size_t i = 0; i < t->steps_count; i++) {
+        if (step_has_kind(&t->steps[i], prefix)) {
             return true;
         }
     }
@@ -275,12 +287,133 @@ static struct status best_add(const struct choice *c, const struct selector *on)
     return status_ok();
 }
 
+/* Why a daemon's loss proves much. A higher bit outweighs all lower ones. */
+enum merit {
+    MERIT_LEADS = 1 << 0,
+    MERIT_GETS_URL_FIRST = 1 << 1,
+    MERIT_NO_SANDBOXES = 1 << 2,
+    MERIT_RUNS_CHECKED = 1 << 3,
+    MERIT_SCHEDULER = 1 << 4,
+    MERIT_GATEWAY = 1 << 5,
+    MERIT_HAS_URL_ALONE = 1 << 6,
+    MERIT_HAS_DATA_ALONE = 1 << 7,
+    MERIT_RUNS_NAMED = 1 << 8,
+};
+
+static unsigned gateway_merits(const struct choice *c, const char *name)
+{
+    const struct trial_url *url = urls_find(c->trial, URL_OF_INVITATIONS);
+    unsigned merits = MERIT_GATEWAY;
+    if (url != NULL && url_needs_gateway(url, name)) {
+        merits |= MERIT_HAS_URL_ALONE;
+    }
+    if (url != NULL && strcspn(url->gateways, ",") == strlen(name) &&
+        strncmp(url->gateways, name, strlen(name)) == 0) {
+        merits |= MERIT_GETS_URL_FIRST;
+    }
+    return merits;
+}
+
+static unsigned host_merits(const struct choice *c, const char *host)
+{
+    const struct trial *t = c->trial;
+    unsigned merits = MERIT_NO_SANDBOXES | (hosts_holds_data(t, host) ? MERIT_HAS_DATA_ALONE : 0U);
+    for (const struct trial_daemon *d = t->daemons; d < t->daemons + t->daemons_count; d++) {
+        if (d->host != host) {
+            continue;
+        }
+        const char *scheduler = target_strip(d->target, TARGET_SCHEDULER);
+        const char *gateway = target_strip(d->target, TARGET_GATEWAY);
+        const struct view_node *n = view_node_find(c->view, target_strip(d->target, TARGET_AGENT));
+        if (scheduler != NULL) {
+            merits |= MERIT_SCHEDULER | (view_is_leader(c->view, scheduler) ? MERIT_LEADS : 0U);
+        } else if (gateway != NULL) {
+            merits |= gateway_merits(c, gateway);
+        } else if (n != NULL) {
+            const struct worth *w = &c->worths[n - c->view->nodes];
+            merits |= w->counts[OF_NAMED] > 0 ? MERIT_RUNS_NAMED : 0U;
+            merits |= w->counts[OF_CHECKED] > 0 ? MERIT_RUNS_CHECKED : 0U;
+            merits &= w->has_sandboxes ? ~(unsigned)MERIT_NO_SANDBOXES : ~0U;
+        }
+    }
+    return merits;
+}
+
+static struct status gateways_add(const struct choice *c, const struct selector *on)
+{
+    const struct view *v = c->view;
+    for (size_t i = 0; i < on->gateways_count; i++) {
+        const struct view_gateway *g = view_gateway_find(v, on->gateways[i]);
+        if (g == NULL || !g->is_ready) {
+            return status_fail(c->msg, STATUS_NOT_FOUND,
+                               "no connected gateway is named %s; see skep gateway list",
+                               on->gateways[i]);
+        }
+        TRY(add(c, TARGET_GATEWAY, g->name.text));
+    }
+    if (!on->any_gateway) {
+        return status_ok();
+    }
+    const char *best = NULL;
+    for (const struct view_gateway *g = v->gateways; g < v->gateways + v->gateways_count; g++) {
+        if (g->is_ready &&
+            (best == NULL || gateway_merits(c, g->name.text) > gateway_merits(c, best))) {
+            best = g->name.text;
+        }
+    }
+    return best != NULL ? add(c, TARGET_GATEWAY, best)
+                        : status_fail(c->msg, STATUS_NOT_FOUND, "no gateway is connected");
+}
+
+/* host: as the trial's daemons have it. */
+static struct status host_add(const struct choice *c, const char *host)
+{
+    const struct trial *t = c->trial;
+    for (const struct trial_daemon *d = t->daemons; d < t->daemons + t->daemons_count; d++) {
+        TRY(d->host == host ? add(c, "", d->target) : status_ok());
+    }
+    return status_ok();
+}
+
+static struct status hosts_choose(const struct choice *c, const struct selector *on)
+{
+    const struct trial *t = c->trial;
+    if ((on->any_host || on->hosts_count > 0) && t->daemons_count == 0) {
+        return status_fail(c->msg, STATUS_NOT_FOUND,
+                           "a fault of a host needs cluster version %d; finalize the upgrade",
+                           EXERCISE_GATEWAY_VERSION);
+    }
+    for (size_t i = 0; i < on->hosts_count; i++) {
+        const char *host = hosts_find(t, on->hosts[i]);
+        if (host == NULL) {
+            return status_fail(c->msg, STATUS_NOT_FOUND,
+                               "no connected scheduler, node or gateway is named %s", on->hosts[i]);
+        }
+        TRY(host_add(c, host));
+    }
+    if (!on->any_host) {
+        return status_ok();
+    }
+    TRY(aim_check(c, on->function));
+    const char *best = NULL;
+    unsigned most = 0;
+    for (const struct trial_daemon *d = t->daemons; d < t->daemons + t->daemons_count; d++) {
+        const unsigned merits = host_merits(c, d->host);
+        if (best == NULL || merits > most) {
+            best = d->host;
+            most = merits;
+        }
+    }
+    return host_add(c, best);
+}
+
 static struct status step_resolve(const struct choice *c, const char *probe)
 {
     const struct selector *on = &c->step->step->on;
     if (step_hits_function(c->step->step)) {
         return add(c, TARGET_FUNCTION, on->function != NULL ? on->function : probe);
     }
+    TRY(hosts_choose(c, on));
     TRY(schedulers_add(c, on));
     for (size_t i = 0; i < on->nodes_count; i++) {
         const struct view_node *n = view_node_find(c->view, on->nodes[i]);
@@ -294,7 +427,8 @@ static struct status step_resolve(const struct choice *c, const char *probe)
         TRY(add(c, TARGET_AGENT, on->nodes[i]));
     }
     TRY(on->label_key != NULL ? labeled_add(c, on) : status_ok());
-    return on->any_nodes + on->share_nodes > 0 ? best_add(c, on) : status_ok();
+    TRY(on->any_nodes + on->share_nodes > 0 ? best_add(c, on) : status_ok());
+    return gateways_add(c, on);
 }
 
 struct status targets_resolve(struct trial *t, const struct view *v, const char *probe,

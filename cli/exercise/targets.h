@@ -18,6 +18,7 @@ bool step_has_target(const struct trial_step *s, const char *prefix, const char 
 bool trial_has_target(const struct trial *t, const char *prefix, const char *name);
 /* Whether some target has this prefix. */
 bool step_has_kind(const struct trial_step *s, const char *prefix);
+bool trial_has_kind(const struct trial *t, const char *prefix);
 /* The names of the step's nodes, with commas between them. The caller closes the buffer. */
 const char *step_nodes_list(const struct trial_step *s, struct buffer *memory);
 /* "scheduler/s1, agent/n1", cut after a few names. */

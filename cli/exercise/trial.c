@@ -36,6 +36,7 @@ void trial_close(struct trial *t)
 {
     mem_free(t->subjects);
     mem_free(t->instances);
+    mem_free(t->daemons);
     HASH_CLEAR(hh, t->sandboxes);
     arena_close(&t->arena);
 }

@@ -29,7 +29,7 @@ struct trial_guard {
 
 struct trial_step {
     const struct exercise_step *step;
-    const char **targets; /* "scheduler/NAME", "agent/NAME" or "function/NAME" */
+    const char **targets; /* "scheduler/NAME", "agent/NAME", "gateway/NAME" or "function/NAME" */
     size_t targets_count;
     bool ordered; /* false: the run ended before this step */
     /* The order was sent; the targets had confirmed it; the fault or the wait was over. */
@@ -53,6 +53,38 @@ struct trial_instance {
     bool has_traffic; /* its function has had some in the last minute */
 };
 
+/* A connected daemon, for the choice of hosts: hosts.h. */
+struct trial_daemon {
+    const char *target, *machine, *host;
+};
+
+/* What only one host has, and no fault takes away, since it is no daemon. */
+struct trial_holding {
+    const char *host, *what, *remedy;
+    bool is_data; /* the shared volumes or the backups */
+    struct trial_holding *next;
+};
+
+enum url_kind {
+    URL_OF_GATEWAY, /* its own, which earlier deploys and invitations may have printed */
+    URL_OF_INVITATIONS,
+    URL_OF_FUNCTION,
+    URL_OF_PROBE,
+    URL_OF_CLIENTS, /* no URL: Skep's clients try all gateways */
+};
+
+/* A URL that users have: urls.h. The lists are as in common/pki/host_list.h. */
+struct trial_url {
+    enum url_kind kind;
+    const char *url, *owner;
+    const char *authority, *addresses; /* HOST:PORT, and the host's addresses */
+    const char *gateways;              /* that it leads to; "": any, as through a proxy */
+    const char *neighbors;             /* the gateways that have the address of that proxy */
+    struct trial_url *next;
+};
+
+#define GROWTH_ADVICE "see \"From one machine to three\" in the manual"
+
 /* A sandbox that was seen with an instance: sandboxes.h. */
 struct trial_sandbox {
     const char *id, *function, *owner, *node;
@@ -70,7 +102,8 @@ struct trial_sandbox {
 struct trial_callees {
     const char *names[TRIAL_CALLEES_MAX];
     size_t count;
-    bool are_assumed; /* the command names none, and these are the functions of the steps */
+    uint32_t gateway_steps; /* that hit a gateway to which a URL in the command may lead */
+    bool are_assumed;       /* the command names none, and these are the functions of the steps */
 };
 
 struct trial {
@@ -82,6 +115,10 @@ struct trial {
     size_t functions_count;
     struct trial_instance *instances;
     size_t instances_count, instances_capacity;
+    struct trial_daemon *daemons; /* only if a step selects a gateway or a host, like the URLs */
+    size_t daemons_count, daemons_capacity;
+    struct trial_holding *holdings;
+    struct trial_url *urls;
     struct trial_sandbox *sandboxes; /* by ID */
     bool sandboxes_are_watched;      /* the plan could list them */
     bool sandboxes_are_stale;        /* the last read has failed */

@@ -2,10 +2,14 @@
 
 #include "cli/common/cli.h"
 #include "cli/exercise/aims.h"
+#include "cli/exercise/checks.h"
+#include "cli/exercise/hosts.h"
 #include "cli/exercise/measure.h"
 #include "cli/exercise/orders.h"
 #include "cli/exercise/sandboxes.h"
 #include "cli/exercise/targets.h"
+#include "cli/exercise/url_load.h"
+#include "cli/exercise/urls.h"
 #include "cli/exercise/user_traffic.h"
 #include "common/mem.h"
 #include "proto/drill.h"
@@ -167,7 +171,7 @@ static void stranded_guard(struct trial *t, struct leader_link *link)
          step++) {
         const enum step_fault fault = step->step->fault;
         struct buffer nodes = {0};
-        if (fault != STEP_NODE_LOST && fault != STEP_ZONE_LOST && fault != STEP_NODE_DRAIN) {
+        if (fault == STEP_GATEWAY_LOST || (!step_loses(step->step) && fault != STEP_NODE_DRAIN)) {
             continue;
         }
         const struct query q = {
@@ -275,10 +279,16 @@ struct status trial_plan_make(struct trial *t, struct view *v, struct leader_lin
                          user_take, t, msg));
     TRY(view_make(v, t->exercise, link, msg));
     TRY(t->steps_count > 0 ? aims_read(t, link, msg) : status_ok());
+    if (exercise_selects_hosts(t->exercise) && v->cluster_version >= EXERCISE_GATEWAY_VERSION) {
+        TRY(hosts_read(t, link, msg));
+        TRY(urls_read(t, link, msg));
+    }
     const char *unread = sandboxes_watch(t, v, link);
     const bool resolved = status_is_ok(targets_resolve(t, v, PROBE_FUNCTION, msg));
     if (!resolved) {
         trial_guard(t, "targets", "found", msg->text, false);
+    } else {
+        hosts_guard(t, v); /* It comes first, because its refusal says the most. */
     }
     TRY(guards_make(t, v, link, msg));
     if (!resolved || t->steps_count == 0) {
@@ -289,6 +299,10 @@ struct status trial_plan_make(struct trial *t, struct view *v, struct leader_lin
     TRY(faults_guard(t, link, msg));
     if (t->exercise->criteria[CRITERION_RTO].set) {
         stranded_guard(t, link);
+    }
+    url_load_guard(t, link->context->ca);
+    for (size_t i = 0; i < t->exercise->checks_count && trial_has_kind(t, TARGET_GATEWAY); i++) {
+        t->callees[i].gateway_steps = urls_command_steps(t, check_text(t, &t->exercise->checks[i]));
     }
     return functions_read(t, v, link, msg);
 }

@@ -77,6 +77,17 @@ static uint32_t steps_that_hit(const struct trial *t, const struct user_function
     return steps;
 }
 
+/* The leader cannot tell which gateways a function's users have, but a check's URL does. */
+static uint32_t steps_that_hit_with_checks(const struct trial *t, const struct user_function *f)
+{
+    uint32_t steps = steps_that_hit(t, f);
+    for (const struct trial_callees *k = t->callees; k < t->callees + t->exercise->checks_count;
+         k++) {
+        steps |= trial_callees_have(k, f->name.text) ? k->gateway_steps : 0;
+    }
+    return steps;
+}
+
 static const char *excuse_of(const struct trial *t, const struct user_function *f)
 {
     return exercise_excepts(t->exercise, f->name.text)          ? "excused by --except"
@@ -327,7 +338,11 @@ uint32_t user_functions_hit_check(const struct user_functions *u, struct trial *
               : callees->missed == NULL ? NULL
               : callees == &named ? trial_text(t, "no fault hit %s", callees->missed->name.text)
                                   : "no fault hit some functions that it may call; give --function";
-    return steps_on_schedulers(t) | (callees->any != NULL ? callees->steps : 0);
+    if (trial_has_kind(t, TARGET_GATEWAY) && !trial_has_kind(t, TARGET_AGENT)) {
+        *spared = "its command has no URL of a gateway that a fault hit";
+    }
+    return steps_on_schedulers(t) | t->callees[check].gateway_steps |
+           (callees->any != NULL ? callees->steps : 0);
 }
 
 /* The faults whose end no leader has reported on. */
@@ -361,7 +376,7 @@ static void subject_add(const struct user_functions *u, struct trial *t,
     s->failed = f->failed;
     s->outage =
         (struct outage){.us = f->outage_us, .over = !f->down && (!f->unproven || f->ok > 0)};
-    s->hit = steps_that_hit(t, f);
+    s->hit = steps_that_hit_with_checks(t, f);
     s->served = f->gained & ~f->lacks;
     s->spared = f->remains != 0 ? "it still ran on a drained node" : NULL;
     s->was_down = f->lacks != 0;

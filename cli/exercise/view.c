@@ -28,6 +28,20 @@ static void name_copy(struct name *out, const struct record *row)
     (void)snprintf(out->text, sizeof out->text, "%s", record_value(row, "name"));
 }
 
+/* list: "NAME=STATE,NAME=STATE". */
+static void gateways_take(struct view *v, const char *list)
+{
+    v->gateways_count = 0;
+    for (const char *at = list; *at != '\0' && v->gateways_count < VIEW_GATEWAYS_MAX;) {
+        struct view_gateway *g = &v->gateways[v->gateways_count++];
+        const size_t size = strcspn(at, "=,");
+        (void)snprintf(g->name.text, sizeof g->name.text, "%.*s", (int)size, at);
+        g->is_ready = strncmp(at + size, "=ready", strlen("=ready")) == 0;
+        at += strcspn(at, ",");
+        at += *at == ',';
+    }
+}
+
 static void schedulers_take(struct view *v, const struct health *h)
 {
     v->health = h->state;
@@ -43,11 +57,13 @@ static void schedulers_take(struct view *v, const struct health *h)
                                                record_is(row, "storage", "incomplete"),
                                      .applied = record_number(row, "applied_index")};
         name_copy(&s->name, row);
+        (void)snprintf(s->address, sizeof s->address, "%s", record_value(row, "address"));
         if (s->answered && record_is(row, "leader", "true")) {
             v->leader = s->name;
             v->term = record_number(row, "term");
             v->commit = h->commit;
             v->cluster_version = record_number(row, "cluster_version");
+            gateways_take(v, record_value(row, "gateways"));
         }
     }
 }
@@ -146,6 +162,16 @@ const struct view_node *view_node_find(const struct view *v, const char *name)
     return name == NULL || v->nodes_count == 0
                ? NULL
                : bsearch(name, v->nodes, v->nodes_count, sizeof *v->nodes, node_compare);
+}
+
+const struct view_gateway *view_gateway_find(const struct view *v, const char *name)
+{
+    for (size_t i = 0; name != NULL && i < v->gateways_count; i++) {
+        if (strcmp(v->gateways[i].name.text, name) == 0) {
+            return &v->gateways[i];
+        }
+    }
+    return NULL;
 }
 
 bool view_scheduler_counts(const struct view_scheduler *s)

@@ -1,4 +1,4 @@
-/* The schedulers and nodes of a cluster at one moment, as any user can ask for them.
+/* The schedulers, nodes and gateways of a cluster at one moment, as any user can ask for them.
  *
  * Thread: one, blocking. */
 #ifndef CLI_EXERCISE_VIEW_H
@@ -6,6 +6,7 @@
 
 #include "cli/client/health.h"
 #include "cli/common/leader_link.h"
+#include "proto/drill.h"
 
 #define TARGET_SCHEDULER "scheduler/"
 #define TARGET_AGENT "agent/"
@@ -13,6 +14,7 @@
 
 struct view_scheduler {
     struct name name;
+    char address[CONFIG_ADDRESS_BYTES_MAX + 1];
     bool voter, answered;
     bool connected; /* to the leader */
     bool has_code;  /* it has fetched all code and images */
@@ -29,6 +31,13 @@ struct view_node {
     const char *labels; /* ",key=value,"; NULL before view_labels_read */
 };
 
+enum { VIEW_GATEWAYS_MAX = 64 };
+
+struct view_gateway {
+    struct name name;
+    bool is_ready; /* it is connected to the leader */
+};
+
 /* All zeros is an empty view. */
 struct view {
     enum health_state health;
@@ -37,6 +46,8 @@ struct view {
     size_t schedulers_count;
     struct name leader; /* empty: no leader answers */
     uint64_t term, commit, cluster_version;
+    struct view_gateway gateways[VIEW_GATEWAYS_MAX]; /* none without a leader */
+    size_t gateways_count;
     bool nodes_known;
     struct view_node *nodes; /* sorted by name */
     size_t nodes_count;
@@ -52,9 +63,10 @@ NODISCARD struct status view_labels_read(struct view *v, struct leader_link *lin
                                          struct errmsg *msg);
 void view_close(struct view *v);
 
-/* NULL: there is no such scheduler or node. Borrowed until the view changes. */
+/* NULL: there is no such scheduler, node or gateway. Borrowed until the view changes. */
 const struct view_scheduler *view_scheduler_find(const struct view *v, const char *name);
 const struct view_node *view_node_find(const struct view *v, const char *name);
+const struct view_gateway *view_gateway_find(const struct view *v, const char *name);
 /* Whether the scheduler counts toward the quorum that an exercise must leave. */
 bool view_scheduler_counts(const struct view_scheduler *s);
 bool view_is_leader(const struct view *v, const char *name);

@@ -2,6 +2,8 @@
 
 #include "cli/common/api_token.h"
 #include "cli/exercise/probe.h"
+#include "cli/exercise/targets.h"
+#include "cli/exercise/urls.h"
 #include "cli/exercise/workload.h"
 #include "common/check.h"
 #include "common/mem.h"
@@ -49,7 +51,8 @@ struct web_load {
     const struct trial *trial;
     struct client *client;
     const char *url, *host;
-    const char *ca; /* NULL: the system's CAs */
+    const struct trial_url *judged; /* `url`, if a step hits a gateway; else NULL */
+    const char *ca;                 /* NULL: the system's CAs */
     char token[API_TOKEN_STRING_BYTES];
     atomic_bool stopping;
     struct lane lanes[LANES];
@@ -109,7 +112,7 @@ static struct status request_open(const struct web_load *w, enum lane_kind kind,
     } else if (w->ca != NULL) {
         (void)curl_lib.easy_setopt(easy, CURLOPT_CAINFO, w->ca);
     }
-    const CURLcode code = curl_lib.easy_perform(easy);
+    const CURLcode code = url_perform(w->judged, easy);
     const struct status s =
         code == CURLE_OK
             ? head_exchange(w, kind, easy, msg)
@@ -231,6 +234,9 @@ struct web_load *web_load_start(struct cli *cli, struct client *c, struct trial 
         web_free(w);
         return NULL;
     }
+    if (trial_has_kind(t, TARGET_GATEWAY)) {
+        w->judged = urls_add(t, URL_OF_PROBE, w->url, "");
+    }
     for (enum lane_kind kind = 0; kind < LANES; kind++) {
         struct lane *l = &w->lanes[kind];
         *l = (struct lane){.load = w,
@@ -269,8 +275,15 @@ void web_load_finish(struct web_load *w, struct trial *t)
     atomic_store(&w->stopping, true);
     for (struct lane *l = w->lanes; l < w->lanes + LANES; l++) {
         CHECK(pthread_join(l->thread, NULL) == 0);
-        struct subject *s = workload_add(t, SUBJECT_GATEWAY, kinds[l->kind].name);
         pthread_mutex_destroy(&l->lock);
+        if (l->kind == LANE_REQUESTS && w->judged != NULL) {
+            struct subject *of_url = url_subject_add(t, w->judged);
+            subject_measure(of_url, t, &l->samples, l->interval_us);
+            url_subject_explain(t, w->judged, of_url);
+            samples_close(&l->samples);
+            continue;
+        }
+        struct subject *s = workload_add(t, SUBJECT_GATEWAY, kinds[l->kind].name);
         s->hit = on_daemons;
         subject_measure(s, t, &l->samples, l->interval_us);
         if (l->kind == LANE_REQUESTS) {

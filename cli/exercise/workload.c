@@ -28,6 +28,9 @@ static const char *proof_lacks(const struct subject *s)
     if (s->hit == 0) {
         return s->spared != NULL ? s->spared : "no fault hit it";
     }
+    if (s->doubt != NULL) {
+        return s->doubt;
+    }
     if (s->is_blind) {
         return "no leader saw it while the fault lasted";
     }
@@ -53,7 +56,7 @@ enum verdict subject_verdict(const struct subject *s)
     if (s->retries != VERDICT_NONE) {
         return s->retries;
     }
-    if (s->kind == SUBJECT_GATEWAY && !s->limit.set && !s->is_strict) {
+    if ((s->kind == SUBJECT_GATEWAY || s->kind == SUBJECT_URL) && !s->limit.set && !s->is_strict) {
         return VERDICT_NONE;
     }
     if (s->excuse != NULL) {
@@ -122,6 +125,10 @@ static const char *check_key(struct trial *t, const struct subject *s)
 
 const char *subject_key(struct trial *t, const struct subject *s)
 {
+    /* The remedy for a URL is often another URL, whose pass must end the failure. */
+    if (s->kind == SUBJECT_URL) {
+        return trial_text(t, "check of the URL for %s", s->users);
+    }
     return s->kind == SUBJECT_GATEWAY    ? EXERCISE_PLATFORM
            : s->kind == SUBJECT_FUNCTION ? trial_text(t, EXERCISE_FUNCTION "%s", s->name)
                                          : check_key(t, s);
@@ -140,8 +147,10 @@ struct subject *workload_add(struct trial *t, enum subject_kind kind, const char
 
 const char *workload_kind_name(enum subject_kind kind)
 {
-    static const char *const names[] = {
-        [SUBJECT_CHECK] = "check", [SUBJECT_FUNCTION] = "function", [SUBJECT_GATEWAY] = "gateway"};
+    static const char *const names[] = {[SUBJECT_CHECK] = "check",
+                                        [SUBJECT_FUNCTION] = "function",
+                                        [SUBJECT_GATEWAY] = "gateway",
+                                        [SUBJECT_URL] = "url"};
     return names[kind];
 }
 
@@ -261,8 +270,10 @@ static const char *describe(struct trial *t, enum choice choice)
             (choice == THE_UNPROVEN && s->kind == SUBJECT_GATEWAY) || count++ >= NAMED_MAX) {
             continue;
         }
+        const bool is_url = s->kind == SUBJECT_URL;
         text = trial_text(t, "%s%sthe %s %s%s", text, count > 1 ? between : "",
-                          workload_kind_name(s->kind), s->name,
+                          is_url ? "URL for" : workload_kind_name(s->kind),
+                          is_url ? s->users : s->name,
                           choice == THE_FAILED    ? failure_text(t, s)
                           : choice == THE_MISSING ? trial_text(t, ": %s", subject_doubt(s))
                                                   : "");

@@ -1,5 +1,5 @@
-/* What a run judges beside its probe: the user's checks and functions, and the load through a
- * gateway. Each of these is a subject. subject_verdict is the only definition of "passed":
+/* What a run judges beside its probe: the user's checks, functions and URLs, and the load through
+ * a gateway. Each of these is a subject. subject_verdict is the only definition of "passed":
  *
  *     it was down for longer than its limit, or failed where it may not     failed
  *     a fault hit it, and it was seen to serve while each such fault lasted passed
@@ -12,7 +12,7 @@
 #include "cli/exercise/samples.h"
 #include "cli/exercise/trial.h"
 
-enum subject_kind { SUBJECT_CHECK, SUBJECT_FUNCTION, SUBJECT_GATEWAY };
+enum subject_kind { SUBJECT_CHECK, SUBJECT_FUNCTION, SUBJECT_GATEWAY, SUBJECT_URL };
 
 /* A set of steps has this bit for each member. */
 #define STEP_BIT(step) (UINT32_C(1) << (step))
@@ -39,11 +39,17 @@ struct subject {
     enum verdict retries; /* of the function that calls.fail hits, by `dead`; NONE otherwise */
 
     const struct trial_callees *callees; /* of a check; may be NULL */
+
+    /* Of a URL: */
+    const char *users;  /* who has it */
+    const char *doubt;  /* why its success proves nothing; may be NULL */
+    const char *remedy; /* NULL unless it was not served */
 };
 
 /* ---- One subject ---- */
 
-/* NONE only for a gateway's load without a limit, which the criterion `cut` judges. */
+/* NONE only for a gateway's load without a limit, which the criterion `cut` judges, and for a URL
+ * without a limit. */
 enum verdict subject_verdict(const struct subject *s);
 /* Why the verdict is NOT_MEASURED; NULL for the other verdicts. */
 const char *subject_doubt(const struct subject *s);

@@ -2,6 +2,7 @@ skep_library(scheduler_server
   SOURCES
     agent_sessions.c
     core_env.c
+    daemons_query.c
     drills.c
     builder_sessions.c
     forwards.c

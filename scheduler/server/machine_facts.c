@@ -115,11 +115,8 @@ static void backups_locate(struct gathering *g)
     config_backup_close(&target);
 }
 
-const struct single_point *machine_facts_single_points(struct server *s, struct arena *a)
+struct machine_facts machine_facts_gather(struct server *s, struct arena *a)
 {
-    if (!core_is_leader(s->core)) {
-        return NULL;
-    }
     const size_t most = HASH_COUNT(s->sessions) + MEMBER_HEALTH_MEMBERS_MAX;
     struct gathering g = {.server = s, .arena = a, .own_machine = own_machine_id()};
     g.daemons = mem_must(arena_zalloc(a, most, sizeof *g.daemons));
@@ -128,7 +125,16 @@ const struct single_point *machine_facts_single_points(struct server *s, struct 
     sessions_add(&g, ROLE_AGENT);
     sessions_add(&g, ROLE_WEB);
     backups_locate(&g);
-    return single_points_find(s->core, &g.facts, a);
+    return g.facts;
+}
+
+const struct single_point *machine_facts_single_points(struct server *s, struct arena *a)
+{
+    if (!core_is_leader(s->core)) {
+        return NULL;
+    }
+    const struct machine_facts facts = machine_facts_gather(s, a);
+    return single_points_find(s->core, &facts, a);
 }
 
 void single_points_query(struct server *s, struct session *from, const struct message *m)

@@ -10,5 +10,7 @@
 
 /* Returns the list in the arena. It is empty on a follower. */
 const struct single_point *machine_facts_single_points(struct server *s, struct arena *a);
+/* Only for the leader. The facts live in the arena, and until the loop goes on. */
+struct machine_facts machine_facts_gather(struct server *s, struct arena *a);
 
 #endif

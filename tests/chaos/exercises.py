@@ -36,6 +36,7 @@ ONCE = os.path.join(BIN, "..", "tests", "chaos", "once")
 # Each fault is scaled to about this time. A node is lost after 25 s of silence.
 FAULT_SECONDS, NODE_FAULT_SECONDS = 5, 30
 CUTS = ("leader-cut", "node-lost")
+OF_GATEWAYS = ("gateway-lost", "host-lost")
 
 
 def shipped_text(name):
@@ -78,7 +79,7 @@ def shipped(stage, _):
     live = [name for name in names if "\nsteps:" in shipped_text(name)]
     assert len(live) >= 9 and set(CUTS) <= set(live), live
     for name in live:
-        if name not in CUTS:  # `cuts` runs these
+        if name not in (*CUTS, *OF_GATEWAYS):  # `cuts` runs the former, and this cluster has no gateway.
             print(f"{name}: {values(insist(name, lambda attempt: run_shipped(stage, name, attempt)))}", flush=True)
 
 

@@ -152,6 +152,7 @@
     A("webhooks", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_webhooks))                                \
     A("tenants", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_tenants))                                  \
     A("settings", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_settings))                                \
+    A("daemons", CLUSTER_READ, CLUSTER, NONE, SERVER(daemons_query))                               \
     A("keys", CLUSTER_READ, CLUSTER, NONE, SERVER(seals_query))                                    \
     A("encryption", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_encryption))                            \
     A("backups", CLUSTER_READ, CLUSTER, NONE, SERVER(backups_query))                               \

@@ -1,6 +1,9 @@
 /* What exercises ask about functions: `outages` has their outages, and their instances on some
  * nodes. `stranded` lists the functions with traffic that cannot run without these nodes. */
+#include "common/manifest/web.h"
+#include "common/pki/host_list.h"
 #include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/access/function_ports.h"
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/access/gateways.h"
 #include "scheduler/core/base/answer_table.h"
@@ -11,6 +14,7 @@
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/core/scaling/pool_fit.h"
 
+#include <stdio.h>
 #include <string.h>
 
 enum { TRAFFIC_US = 60000000, DOWN_US = 3000000 };
@@ -52,6 +56,27 @@ static bool gateways_report_stalls(const struct core *c)
     return true;
 }
 
+/* Every way to reach a web function, whichever gateway or name a user has: its default host at each
+ * gateway's domain, its custom hosts, and its port on any host. */
+static void put_hosts(const struct core *c, struct table *t, const struct function_spec *spec)
+{
+    struct host_list hosts = {""};
+    char label[WEB_LABEL_BYTES_MAX + 1], host[sizeof label + HOST_LIST_ENTRY_BYTES];
+    const bool has_label = status_is_ok(web_label_of(spec->name, label));
+    for (const struct gateway *g = c->gateways; g != NULL && has_label; g = g->next) {
+        if (gateway_domain(c, g)[0] != '\0') {
+            (void)snprintf(host, sizeof host, "%s.%s", label, gateway_domain(c, g));
+            host_list_add(&hosts, host);
+        }
+    }
+    for (size_t i = 0; i < spec->web_hosts_count; i++) {
+        host_list_add(&hosts, spec->web_hosts[i].text);
+    }
+    const struct catalog_function *f = catalog_function_find(&c->catalog, spec->name);
+    put(t, "hosts", VALUE_TEXT, hosts.text);
+    put_number(t, "port", f != NULL ? function_port(&c->catalog, f) : 0);
+}
+
 struct status ask_outages(const struct core *c, const struct query *q, struct table *t,
                           struct errmsg *msg)
 {
@@ -78,6 +103,9 @@ struct status ask_outages(const struct core *c, const struct query *q, struct ta
         put_bool(t, "gateways_watch", gateways_watch);
         const struct access_scope scope = access_scope_of(f->name);
         put_url(c, t, &f->current->spec, gate_reads_code(c, &scope));
+        if (f->current->spec.web && gate_reads_code(c, &scope)) {
+            put_hosts(c, t, &f->current->spec);
+        }
     }
     return status_ok();
 }

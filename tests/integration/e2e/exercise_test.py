@@ -10,6 +10,7 @@ import subprocess
 import tempfile
 
 from cluster import COMMAND_SECONDS, DONE, FAILED, UNKNOWN, UNREACHABLE, USAGE, ClusterCase, wait_for
+from two_gateways import TwoGateways, addresses
 
 REFUSED = 6
 RUN_SECONDS = 240
@@ -296,3 +297,23 @@ class Procedures(ClusterCase):
         for name in ("s1", "s2", "s3"):
             self.assertIn(f"{name} closed the connection and refuses a new one", text)
         self.assertEqual(self.cluster.rows("node", "list"), [])
+
+
+class Gateways(ClusterCase):
+    SCHEDULERS, AGENTS = 1, 1
+
+    def test_a_lost_gateway_is_judged_by_the_urls(self):
+        c, directory = self.cluster, self.enterContext(tempfile.TemporaryDirectory())
+        wait_for(lambda: b"gateway/w1" in c.skep("exercise", "plan", "host-lost", check=False).stdout, "the gateway is a member")
+        self.fails(REFUSED, "exercise", "plan", "host-lost",
+                   says="without scheduler/s1, agent/n1, gateway/w1, the cluster has no quorum of schedulers, no gateway, no node")
+        self.fails(REFUSED, "exercise", "run", "gateway-lost", says="the cluster has no gateway; see")
+        self.enterContext(addresses())
+        gateways, path = TwoGateways(c), os.path.join(directory, "lost.yaml")
+        with open(path, "w", encoding="ascii") as f:
+            f.write("exercise: lost\nload: {before: 0s, after: 0s}\nsteps: [{fault: gateway.lost, on: gateway, for: 6s}]\ncriteria: {rto: 10m}\n")
+        with gateways.one_name():
+            result = gateways.skep("exercise", "run", path, "--gateway", "w1", "--out", directory, "-o", "json", timeout=RUN_SECONDS)
+        self.assertEqual(result.returncode, DONE, result.stderr.decode() + result.stdout.decode()[:2000])
+        self.assertEqual([(s["for"], s["verdict"], s["recovered"]) for s in json.loads(result.stdout)["workload"]],
+                         [("invitations and the dashboard", "passed", True), ("Skep's clients", "passed", True), ("earlier links to w1", None, False)])

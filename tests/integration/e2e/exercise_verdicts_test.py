@@ -9,15 +9,19 @@ import os
 import tempfile
 import threading
 import time
+import urllib.parse
 from pathlib import Path
+from unittest import mock
 
 from cluster import DONE, FAILED, UNKNOWN, ClusterCase, wait_for
 from sandboxes_test import skep
+from two_gateways import ADDRESSES, NAME, TwoGateways, addresses
 from web_apps import Site
 
 SHIPPED = Path(__file__).resolve().parents[3] / "deploy/exercises"
 RUN_SECONDS, TRIES = 240, 3
 SIZE = {"resources": "{cpu: 50m, memory: 128Mi}", "scaling": "{min: 1, max: 1, concurrency: 32}"}
+URLS = ("invitations and the dashboard", "Skep's clients", "web functions")
 STURDY = "def handle(_): return 1"
 # Only its first start works, as with a model that is too large for any other node.
 STARTS_ONCE = """
@@ -71,8 +75,11 @@ class Shipped(ClusterCase):
             c.skep("function", "delete", row["name"], "--yes")
         wait_for(lambda: not c.ps(), "no instance is left", RUN_SECONDS)
 
+    def skep(self, *args):
+        return self.cluster.skep(*args, check=False, timeout=RUN_SECONDS)
+
     def exercise(self, name, *options):
-        result = self.cluster.skep("exercise", "run", name, "--out", self.out, "-o", "json", *options, check=False, timeout=RUN_SECONDS)
+        result = self.skep("exercise", "run", name, "--out", self.out, "-o", "json", *options)
         report = json.loads(result.stdout)
         self.said = result.stderr.decode() + "".join(Path(p).read_text() for p in glob.glob(f"{self.out}/{report.get('report')}.txt"))
         self.assertEqual(result.returncode, {"passed": DONE, "failed": FAILED, "aborted": FAILED, "not measured": UNKNOWN}.get(report["verdict"], 6))
@@ -90,10 +97,9 @@ class Shipped(ClusterCase):
 
     def expect_a_test_for_each_exercise(self):
         for path in SHIPPED.glob("*.yaml"):
-            self.assertEqual(hasattr(self, "test_" + path.stem.replace("-", "_")), "\nsteps:" in path.read_text(), path.stem)
+            test = "test_" + path.stem.replace("-", "_")
+            self.assertEqual(hasattr(self, test) or hasattr(Gateways, test), "\nsteps:" in path.read_text(), path.stem)
 
-
-class Verdicts(Shipped):
     def verdicts(self, report, kind):
         return {s["name"]: s["verdict"] for s in report.get("workload", []) if s["kind"] == kind}
 
@@ -108,6 +114,8 @@ class Verdicts(Shipped):
         return ((report["verdict"], self.verdicts(report, "function"), self.verdicts(report, "check")),
                 ("failed", {"sturdy": "passed", "frail": "failed"}, {"check-1": "passed", "check-2": "failed"}))
 
+
+class Verdicts(Shipped):
     def record(self, name):
         return next(row for row in self.cluster.rows("exercise", "list") if row["name"] == name)
 
@@ -307,3 +315,68 @@ class Figures(Shipped):
 
     def test_each_shipped_exercise_with_a_fault_has_a_test(self):
         self.expect_a_test_for_each_exercise()
+
+
+class Gateways(Shipped):
+    """The hosts s1 and s2 each have a scheduler, an agent and a gateway. `frail` is used by a URL that names only the first gateway."""
+
+    @classmethod
+    def prepare(cls):
+        super().prepare()
+        cls.enterClassContext(addresses())
+        cls.gateways = TwoGateways(cls.cluster)
+
+    def skep(self, *args):
+        return self.gateways.skep(*args, timeout=RUN_SECONDS)
+
+    def request(self, function, host):
+        """Returns a command that requests the function at that host."""
+        url = wait_for(lambda: self.cluster.rows("function", "show", function)[0].get("url"), f"{function} has a URL")
+        port = urllib.parse.urlsplit(url).port
+        for address in ADDRESSES.values():
+            wait_for(lambda: self.gateways.serves(f"https://{address}:{port}/"), f"{address} serves {function}")
+        return self.gateways.browser(f"https://{host}:{port}/")
+
+    def urls(self, report):
+        return {s["for"]: s["verdict"] for s in report.get("workload", []) if s["kind"] == "url"}
+
+    def with_one_name(self, name, targets):
+        def attempt():
+            self.deploy("sturdy", STURDY, "n1", web="{login: none}")
+            self.deploy("frail", STURDY, "n2", web="{login: none}")
+            sturdy, frail = self.request("sturdy", NAME), self.request("frail", ADDRESSES["w1"])
+            report = self.exercise(name, "--scale", "0.2", *targets, "--check", sturdy, "--check", frail)
+            self.deny_pass(report)
+            alone = self.exercise(name, "--scale", "0.2", *targets, "--check", sturdy, "--except", "frail")
+            return ((report["verdict"], self.verdicts(report, "check"), self.verdicts(report, "function").get("sturdy"), self.urls(report),
+                     alone["verdict"], alone.get("platform_only")),
+                    ("failed", {"check-1": "passed", "check-2": "failed"}, "passed", {**dict.fromkeys(URLS, "passed"), "earlier links to w1": None},
+                     "passed", False))
+
+        with self.gateways.one_name():
+            self.insist(attempt)
+
+    def test_gateway_lost(self):
+        self.with_one_name("gateway-lost", ("--gateway", "w1"))
+
+    def test_host_lost(self):
+        self.with_one_name("host-lost", ("--host", "s1"))
+
+    def test_a_url_that_names_the_lost_host_fails_with_its_remedy(self):
+        def attempt():
+            report = self.exercise("host-lost", "--scale", "0.1")
+            self.assertNotEqual(report["verdict"], "passed", self.said)
+            return ((report["verdict"], [s["targets"] for s in report["steps"]], self.urls(report), "one name for all gateways" in report["why"]),
+                    ("failed", [["scheduler/s1", "agent/n1", "gateway/w1"]], {**dict.fromkeys(URLS, "failed"), "Skep's clients": "passed"}, True))
+
+        self.insist(attempt)
+
+    def test_a_context_with_only_the_lost_scheduler_conducts_the_run(self):
+        def attempt():
+            report = self.exercise("host-lost", "--scale", "0.2", "--host", "s1")
+            return report["verdict"], "passed"
+
+        c = self.cluster
+        with self.gateways.one_name(), mock.patch.object(c, "environ", c.context("first", f"{c.data}/user", ["s1"])):
+            c.transfer("s1")
+            self.insist(attempt)

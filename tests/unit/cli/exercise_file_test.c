@@ -80,6 +80,9 @@ static void a_mistake_gets_its_line_and_cause(void **state)
         {HEAD "- {fault: net.cut, on: leader}\n", "f:5:", "needs the key \"for\""},
         {HEAD "- {fault: net.cut, on: leader, for: 1s, from: []}\n", "f:5:", "empty list"},
         {HEAD "- {fault: disk.full, on: node:n1, for: 1s}\n", "f:5:", "only to schedulers"},
+        {HEAD "- {fault: gateway.lost, on: host, for: 1s}\n", "f:5:", "only to gateways"},
+        {HEAD "- {fault: host.lost, on: node:n1, for: 1s}\n", "f:5:", "only to hosts"},
+        {HEAD "- {fault: host.lost, on: 'host:', for: 1s}\n", "f:5:", "host"},
         {HEAD "- {wait: healthy}\n", "f:4:", "no step has a fault"},
         {"exercise: a\nsteps:\n" KILL, "f:1:", "needs criteria"},
         {"exercise: a\ncriteria: {lost: 0}\nsteps:\n" KILL, "f:2:", "without load.spawns"},
@@ -152,7 +155,7 @@ static void an_option_without_an_effect_is_refused(void **state)
 {
     char word[] = "b", share[] = "5%", scale[] = "2";
     const struct options each[] = {
-        {.node = word}, {.zone = word}, {.share = share}, {.scale = scale}, {.in = word}};
+        {.node = word}, {.zone = word}, {.share = share}, {.scale = scale}, {.in = word}, {.host = word}, {.gateway = word}};
     (void)state;
     shipped_load("leader-killed");
     for (size_t i = 0; i < sizeof each / sizeof each[0]; i++) {

@@ -151,16 +151,38 @@ static void a_fault_aims_at_the_named_function_then_the_checked_then_traffic(voi
     assert_non_null(strstr(msg.text, "no ready node runs a function named x"));
 }
 
+static bool names(const char *command, const char *function, const char *url)
+{
+    struct pair field = {.key = "url", .value = url};
+    return aims_command_names(command, function, &(struct record){&field, 1});
+}
+
+static void a_command_names_a_function_at_any_gateway(void **state)
+{
+    (void)state;
+    struct pair fields[] = {{.key = "url", .value = "https://box:8501/"},
+                            {.key = "hosts", .value = "shop.fn.test,www.test"},
+                            {.key = "port", .value = "8501"}};
+    const struct record row = {fields, 3};
+    assert_true(aims_command_names("curl https://10.0.0.2:8501/cart", "shop", &row));
+    assert_true(aims_command_names("curl 'https://[fd00::2]:8501'", "shop", &row));
+    assert_true(aims_command_names("curl https://shop.fn.test:8443/", "shop", &row));
+    assert_true(aims_command_names("curl https://www.test/", "shop", &row));
+    assert_false(aims_command_names("curl https://10.0.0.2:85010/", "shop", &row));
+    assert_false(aims_command_names("curl https://10.0.0.2:8502/", "shop", &row));
+    assert_false(aims_command_names("curl https://a.www.test/", "shop", &row));
+}
+
 static void a_command_names_a_function_by_a_word_or_its_host(void **state)
 {
     (void)state;
-    assert_true(aims_command_names("skep call model --data 1", "model", ""));
-    assert_true(aims_command_names("skep call 'lab/model'", "lab/model", ""));
-    assert_true(aims_command_names("curl https://box:8501/a", "shop", "https://box:8501/"));
-    assert_false(aims_command_names("skep call lab/model", "model", ""));
-    assert_false(aims_command_names("skep call model-2", "model", ""));
-    assert_false(aims_command_names("curl https://model.example.org", "model", "(private)"));
-    assert_false(aims_command_names("curl https://a.shop.test", "shop", "https://shop.test/"));
+    assert_true(names("skep call model --data 1", "model", ""));
+    assert_true(names("skep call 'lab/model'", "lab/model", ""));
+    assert_true(names("curl https://box:8501/a", "shop", "https://box:8501/"));
+    assert_false(names("skep call lab/model", "model", ""));
+    assert_false(names("skep call model-2", "model", ""));
+    assert_false(names("curl https://model.example.org", "model", "(private)"));
+    assert_false(names("curl https://a.shop.test", "shop", "https://shop.test/"));
 }
 
 static void steps_without_a_wait_add_up(void **state)
@@ -504,6 +526,7 @@ int main(void)
         cmocka_unit_test_teardown(selectors_choose_their_targets, teardown),
         cmocka_unit_test_teardown(a_fault_aims_at_the_named_function_then_the_checked_then_traffic,
                                   teardown),
+        cmocka_unit_test(a_command_names_a_function_at_any_gateway),
         cmocka_unit_test(a_command_names_a_function_by_a_word_or_its_host),
         cmocka_unit_test_teardown(steps_without_a_wait_add_up, teardown),
         cmocka_unit_test_teardown(a_target_that_confirms_and_does_nothing_is_no_evidence, teardown),
