@@ -3,9 +3,11 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <linux/capability.h>
 #include <linux/seccomp.h>
 #include <poll.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/syscall.h>
@@ -156,6 +158,17 @@ int guest_facts_read(const struct guest *g, struct guest_facts *out)
 {
     char text[STATUS_BYTES_MAX];
     return text_read(g, "status", text, sizeof text) < 0 ? -ESRCH : guest_facts_parse(text, out);
+}
+
+bool guest_may_set_user(const struct guest *g)
+{
+    static const char key[] = "\nCapEff:";
+    char text[STATUS_BYTES_MAX];
+    if (text_read(g, "status", text, sizeof text) < 0) {
+        return false;
+    }
+    const char *line = strstr(text, key);
+    return line != NULL && (strtoull(line + strlen(key), NULL, 16) & CAP_TO_MASK(CAP_SETUID)) != 0;
 }
 
 /* ---- The stack ---- */

@@ -687,6 +687,8 @@ static void each_refused_call_is_told_once_by_its_name(void **state)
             assert_int_equal(log_count(&h, lines[i]), 1);
         }
         assert_int_equal(log_count(&h, " mbind("), gpu);
+        assert_int_equal(log_count(&h, " socket(family 2,"), 0);
+        assert_int_equal(log_count(&h, " mmap("), 0);
         harness_close(&h);
     }
 }

@@ -431,6 +431,8 @@ static int do_forbidden(const char *argument)
         (void)ioctl(i, 0x1235);
         (void)socket(AF_PACKET, SOCK_RAW, 0);
         (void)mknod("/tmp/a", S_IFCHR, 0);
+        (void)socket(AF_INET, SOCK_STREAM, IPPROTO_MPTCP);
+        (void)mmap(NULL, 2 << 20, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS | MAP_HUGETLB, -1, 0);
     }
     return 0;
 }

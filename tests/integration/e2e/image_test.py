@@ -276,6 +276,15 @@ class Images(ImageCase):
         self.assertEqual(pathlib.Path(self.work, "copy").read_text(), "swordfish")
         cluster.skep("volume", "delete", "rows", "--yes")
 
+    def test_chroot_changes_the_user_but_never_the_root(self) -> None:
+        self.take("drops", write_image(f"{self.work}/drops", None, self.programs(*PROGRAMS, "/usr/bin/id", "/usr/sbin/chroot")))
+        self.cluster.deploy_files("drops", {}, image="drops", root="writable", command="[sh]")
+        script = """chroot --userspec=999:999 / id -u
+                    chroot /tmp id 2>&1
+                    chroot --userspec=999:999 / chroot / id 2>&1 || true"""
+        self.assertRegex(self.cluster.call("drops", script), rb"^999\n.*'/tmp': Operation not permitted\n.*'/': Operation not permitted\n$")
+        self.delete("drops")
+
     def test_a_node_without_writable_roots_falls_back_and_says_so(self) -> None:
         config = pathlib.Path(self.cluster.data, "n1", "config.yaml")
 
