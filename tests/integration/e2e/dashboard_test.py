@@ -55,7 +55,7 @@ class Dashboard(DashboardCase):
             "#/pools": ["2 to 5 machines"],
             "#/pools/cpu": [f"type={MARKUP}"],
             "#/events": [MARKUP],
-            "#/cluster": ["leader", "no scheduled backups", "No exercise has run yet", "Gateways", "skep webhook set heartbeat"],
+            "#/cluster": ["leader", "no scheduled backups", "No exercise has run yet", "Gateways", "add two machines", "skep webhook set heartbeat"],
         }
 
     def test_the_token_leaves_the_address_and_a_wrong_one_is_asked_for_again(self) -> None:
