@@ -2,6 +2,7 @@
 
 #include "common/manifest/keys.h"
 #include "common/manifest/packages.h"
+#include "proto/builders.h"
 
 #include <string.h>
 
@@ -60,8 +61,19 @@ uint64_t spec_tmp_bytes_on(const struct function_spec *spec, struct node_size no
     return spec->tmp_bytes != 0 ? spec->tmp_bytes : MANIFEST_TMP_BYTES_DEFAULT;
 }
 
+/* Compilers start a job for each CPU that they see, and each job needs memory. */
+static uint32_t step_cpu_seen_on(const struct function_spec *spec, struct node_size node)
+{
+    const uint64_t by_memory = spec_memory_limit_on(spec, node) / STEP_MEMORY_BYTES_PER_CPU * 1000;
+    const uint32_t millis = by_memory < node.cpu_millis ? (uint32_t)by_memory : node.cpu_millis;
+    return millis > spec->cpu_millis ? millis : spec->cpu_millis;
+}
+
 uint32_t spec_cpu_seen_on(const struct function_spec *spec, struct node_size node)
 {
+    if (spec->builder == BUILDER_STEP && spec_cpu_limit(spec) == 0) {
+        return step_cpu_seen_on(spec, node);
+    }
     if (!omits(spec, SIZE_CPU_BY_GPUS)) {
         return spec->cpu_millis;
     }

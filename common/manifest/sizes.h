@@ -30,6 +30,7 @@ enum size_key {
 };
 
 enum { CPU_LIMIT_NONE = 1024000 }; /* as cpu_limit_millis: the instance has no CPU quota */
+enum { STEP_MEMORY_BYTES_PER_CPU = 512 << 20 }; /* of a build step's limit, for each CPU it sees */
 
 /* What the sizes of an instance depend on, besides its function. Zeros mean unknown. */
 struct node_size {

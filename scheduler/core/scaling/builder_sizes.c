@@ -1,5 +1,6 @@
 #include "scheduler/core/scaling/builder_sizes.h"
 
+#include "common/manifest/sizes.h"
 #include "common/units.h"
 #include "proto/builders.h"
 #include "scheduler/core/base/core_internal.h"
@@ -58,6 +59,20 @@ static bool can_grow(const struct core *c, const struct name *space,
     return can;
 }
 
+static uint32_t step_cpus_max(const struct core *c, const struct function_spec *builder)
+{
+    uint64_t most = 0;
+    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+        const uint64_t by_memory = n->memory_bytes / 2 / STEP_MEMORY_BYTES_PER_CPU;
+        const uint64_t own = (n->cpu_millis + 999) / 1000;
+        const uint64_t cpus = own < by_memory ? own : by_memory;
+        if (may_build(c, n, builder) && n->writable_root && cpus > most) {
+            most = cpus;
+        }
+    }
+    return (uint32_t)most;
+}
+
 /* A build needs an installer and a builder at once, and each has a disk of this size. */
 struct builder_sizes builder_sizes_choose(const struct core *c, struct core_time now,
                                           const struct function_spec *builder)
@@ -77,7 +92,8 @@ struct builder_sizes builder_sizes_choose(const struct core *c, struct core_time
     const bool has_steps = can_grow(c, &space, builder);
     const uint64_t disk_bytes_max = has_steps ? 1024 * GIB : 32 * GIB;
     /* Without a node, these are for the node that a pool will add. */
-    struct builder_sizes s = {1000, 2 * GIB, 8 * GIB, true, core_settled(c, now), false, 4 * GIB};
+    struct builder_sizes s = {1000,  2 * GIB, 8 * GIB, true, core_settled(c, now),
+                              false, 4 * GIB, 0};
     if (best != NULL) {
         s.cpu_millis = (uint32_t)halved_to_fit(1000, 125, best->cpu_millis / 2);
         s.memory_bytes = halved_to_fit(4 * GIB, 256 * MIB, best->memory_bytes / 4);
@@ -94,6 +110,9 @@ struct builder_sizes builder_sizes_choose(const struct core *c, struct core_time
     s.cpu_millis = (uint32_t)setting_or(c, BUILDER_SETTINGS "cpu", UNIT_CPU, s.cpu_millis);
     s.memory_bytes = setting_or(c, BUILDER_SETTINGS "memory", UNIT_BYTES, s.memory_bytes);
     s.disk_bytes = setting_or(c, BUILDER_SETTINGS "disk", UNIT_BYTES, s.disk_bytes);
+    const bool has_fixed_memory = q.limits[QUOTA_MEMORY] != QUOTA_NONE ||
+                                  setting_or(c, BUILDER_SETTINGS "memory", UNIT_BYTES, 0) != 0;
+    s.step_cpus = has_fixed_memory ? 0 : step_cpus_max(c, builder);
     s.grows = setting_or(c, BUILDER_SETTINGS "disk", UNIT_BYTES, 0) == 0 && has_steps;
     return s;
 }

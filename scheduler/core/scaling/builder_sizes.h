@@ -12,6 +12,9 @@ struct builder_sizes {
     bool settled;                      /* false: this leader has not heard from all nodes yet */
     bool grows;                        /* false: each step has the disk of the last */
     uint64_t memory_limit_bytes;       /* of a function without resources.memory on that node */
+    /* The most CPUs that a step can see on any node, with half its memory. 0 if a setting or a
+     * quota fixes the memory limit. */
+    uint32_t step_cpus;
 };
 
 /* builder: has its name, its kind, and at most one label that the nodes must have. */

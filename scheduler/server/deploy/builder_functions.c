@@ -116,9 +116,18 @@ static struct status installer_fill(const struct catalog *c, const struct builde
     return status_ok();
 }
 
-/* Without a setting, a step may use more CPU and memory than it reserves. usual_bytes is its
- * default memory limit. */
-static void step_sizes_fill(const struct core *c, uint64_t usual_bytes, struct builder_template *t)
+/* The usual limit would keep a step from seeing all CPUs of a large node. */
+static void step_memory_widen(uint32_t cpus, struct function_spec *f)
+{
+    const uint64_t bytes = (uint64_t)cpus * STEP_MEMORY_BYTES_PER_CPU;
+    if (spec_cpu_limit(f) == 0 && spec_memory_limit(f) < bytes) {
+        f->memory_limit_bytes = bytes;
+    }
+}
+
+/* Without a setting, a step may use more CPU and memory than it reserves. */
+static void step_sizes_fill(const struct core *c, const struct builder_sizes *sizes,
+                            struct builder_template *t)
 {
     const struct catalog *k = core_catalog(c);
     struct function_spec *f = &t->spec;
@@ -135,7 +144,7 @@ static void step_sizes_fill(const struct core *c, uint64_t usual_bytes, struct b
         omitted |= SIZE_CPU;
     }
     if (catalog_setting_find(k, BUILDER_SETTINGS "memory", "")[0] == '\0') {
-        const bool raised = t->needs->memory_limit_bytes > usual_bytes;
+        const bool raised = t->needs->memory_limit_bytes > sizes->memory_limit_bytes;
         f->memory_limit_bytes = raised ? t->needs->memory_limit_bytes : 0;
         omitted |= raised ? 0U : SIZE_MEMORY;
     }
@@ -143,6 +152,7 @@ static void step_sizes_fill(const struct core *c, uint64_t usual_bytes, struct b
     f->processes_max = STEP_PROCESSES;
     spec_sizes_default(f, omitted);
     instance_sizes_apply_quotas(c, f);
+    step_memory_widen(sizes->step_cpus, f);
 }
 
 static int by_path(const void *a, const void *b)
@@ -218,7 +228,7 @@ static struct status step_fill(const struct server *s, struct builder_template *
     f->gpu_share_millis = needs->gpu_share_millis;
     f->disk_bytes = sizes.disk_bytes;
     TRY(step_volumes_fill(sizes.disk_bytes / 2, t, msg));
-    step_sizes_fill(s->core, sizes.memory_limit_bytes, t);
+    step_sizes_fill(s->core, &sizes, t);
     return status_ok();
 }
 

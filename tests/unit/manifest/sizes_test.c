@@ -8,6 +8,7 @@
 
 #include "common/manifest/load.h"
 #include "common/manifest/sizes.h"
+#include "proto/builders.h"
 #include "proto/gpu_part.h"
 #include "proto/need.h"
 
@@ -116,6 +117,21 @@ static void a_quota_makes_request_and_limit_equal(void **state)
     assert_int_equal(s.cpu_millis, 3000);
 }
 
+static void a_step_sees_the_cpus_for_which_it_has_memory(void **state)
+{
+    (void)state;
+    const struct node_size small = {.memory_bytes = 512 * MIB, .cpu_millis = 8000};
+    struct function_spec s = deployed("");
+    assert_int_equal(spec_cpu_seen_on(&s, gpu_node(0)), 500);
+    s.builder = BUILDER_STEP;
+    assert_int_equal(spec_cpu_seen_on(&s, gpu_node(0)), 8000);
+    assert_int_equal(spec_cpu_seen_on(&s, small), 500);
+    s.memory_limit_bytes = 48 * GIB;
+    assert_int_equal(spec_cpu_seen_on(&s, gpu_node(0)), 64000);
+    assert_int_equal(spec_sizes_fix(&s, SIZE_CPU), SIZE_CPU);
+    assert_int_equal(spec_cpu_seen_on(&s, gpu_node(0)), 500);
+}
+
 static void omitted_sizes_follow_the_gpus(void **state)
 {
     (void)state;
@@ -190,6 +206,7 @@ int main(void)
         cmocka_unit_test(auto_is_the_default_limit_for_a_stated_request),
         cmocka_unit_test(packages_and_images_may_run_programs_from_tmp),
         cmocka_unit_test(a_quota_makes_request_and_limit_equal),
+        cmocka_unit_test(a_step_sees_the_cpus_for_which_it_has_memory),
         cmocka_unit_test(omitted_sizes_follow_the_gpus),
         cmocka_unit_test(stated_sizes_quotas_and_stored_revisions_do_not_follow_the_gpus),
         cmocka_unit_test(an_older_agent_serves_until_the_request_proves_too_small),
