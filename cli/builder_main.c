@@ -22,6 +22,7 @@ static struct status workspace_make(struct cli *cli, json_t *head, struct errmsg
     cli->without_modules = json_is_true(json_object_get(head, "without_modules"));
     cli->above = json_object_get(head, "above");
     build_context_originals_set(json_object_get(head, "originals"));
+    build_context_sent_set(json_object_get(head, "paths"));
     const bool has_disk = builder_own() == BUILDER_BUILD;
     AUTO_CLOSE int copy =
         has_disk ? open(BUILDER_ARCHIVE_FILE, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600) : -1;
@@ -74,6 +75,7 @@ int builder_main(int argc, char **argv)
         return installer_main();
     }
     (void)builder_result_set("reads_preamble", json_true());
+    (void)builder_result_set("reads_paths", json_true());
     struct parsed p;
     struct buffer variables = {0};
     int code = parse_open(&p, argc, argv);

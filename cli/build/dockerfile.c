@@ -1,8 +1,10 @@
 #include "cli/build/dockerfile.h"
 
+#include "cli/common/builder_files.h"
 #include "cli/common/child.h"
 #include "cli/common/programs.h"
 #include "cli/deploy/build_context.h"
+#include "cli/deploy/deployment_set.h"
 #include "cli/image/oci.h"
 #include "common/cleanup.h"
 #include "common/host_programs.h"
@@ -12,6 +14,7 @@
 #include <unistd.h>
 
 #define PARSER_WHEEL "lib/skep/e2b_dockerfile_utils.whl"
+enum { PLANNER_RUNS_MAX = 50 }; /* Each link on the way to a source can take one. */
 
 struct dockerfile {
     struct step_planning *p;
@@ -288,11 +291,9 @@ static void notes_print(const struct dockerfile *f)
     }
 }
 
-/* Variables expand to those of the base images, so the first run only names these images. */
-static struct status stages_plan(struct dockerfile *f, struct step_list *out)
+static struct status images_add(struct dockerfile *f, json_t *needs)
 {
-    TRY(planner_run(f));
-    json_t *needs = json_object_get(f->answer, "needs"), *where;
+    json_t *where;
     const char *name;
     size_t count = 0;
     f->images = items_new(f, json_object_size(needs), sizeof(const struct image_spec *));
@@ -304,7 +305,36 @@ static struct status stages_plan(struct dockerfile *f, struct step_list *out)
                    config_make(f->images[count], count));
         count++;
     }
-    TRY(count > 0 ? planner_run(f) : status_ok());
+    return status_ok();
+}
+
+/* Variables expand to those of the base images, and name the files that steps read. So the planner
+ * first asks for both. */
+static struct status request_complete(struct dockerfile *f)
+{
+    for (int runs = 0; runs < PLANNER_RUNS_MAX; runs++) {
+        TRY(planner_run(f));
+        json_t *needs = json_object_get(f->answer, "needs");
+        json_t *reads = json_object_get(f->answer, "reads");
+        if (needs == NULL && reads == NULL) {
+            return status_ok();
+        }
+        if (reads != NULL) {
+            json_t *all = json_object_get(f->request, "reads");
+            (void)mem_must(json_array_extend(all, reads) == 0 ? all : NULL);
+            TRY(build_context_describe(f->p->deployment, f->request, f->p->msg));
+        }
+        if (needs != NULL) {
+            TRY(images_add(f, needs));
+        }
+    }
+    return status_fail(f->p->msg, STATUS_LIMIT, "%s: the sources lead through too many links",
+                       text_get(f, f->request, "name"));
+}
+
+static struct status stages_plan(struct dockerfile *f, struct step_list *out)
+{
+    TRY(request_complete(f));
     TRY(config_decode(f, &out->config));
     const json_t *rows = json_object_get(f->answer, "stages");
     f->stages = items_new(f, json_array_size(rows), sizeof *f->stages);
@@ -316,17 +346,30 @@ static struct status stages_plan(struct dockerfile *f, struct step_list *out)
     return status_ok();
 }
 
-static struct status request_plan(struct step_planning *p, json_t *taken, struct step_list *list)
+/* Adds the function's arguments, and a context without files. */
+static struct status request_begin(struct dockerfile *f)
 {
-    const struct function_spec *spec = &p->deployment->spec;
-    struct dockerfile f = {.p = p, .request = mem_must(taken), .below = list->result};
+    const struct function_spec *spec = &f->p->deployment->spec;
     json_t *args = json_object();
     for (size_t i = 0; i < spec->build_args_count; i++) {
         member_set(args, spec->build_args[i].key, json_text(spec->build_args[i].value));
     }
-    member_set(f.request, "args", args);
-    member_set(f.request, "context", json_text(spec->build_context));
-    struct status s = build_context_describe(p->deployment, f.request, p->msg);
+    member_set(f->request, "args", args);
+    member_set(f->request, "context", json_text(spec->build_context));
+    member_set(f->request, "reads", json_array());
+    return build_context_describe(f->p->deployment, f->request, f->p->msg);
+}
+
+static json_t *request_of_file(const struct function_spec *spec)
+{
+    return json_pack("{s:s, s:s, s:{}}", "name", spec->build_from + strlen("./"), "target",
+                     spec->build_target, "images");
+}
+
+static struct status request_plan(struct step_planning *p, json_t *taken, struct step_list *list)
+{
+    struct dockerfile f = {.p = p, .request = mem_must(taken), .below = list->result};
+    struct status s = request_begin(&f);
     s = status_is_ok(s) ? stages_plan(&f, list) : s;
     json_decref(f.request);
     json_decref(f.answer);
@@ -335,12 +378,40 @@ static struct status request_plan(struct step_planning *p, json_t *taken, struct
 
 struct status dockerfile_plan(struct step_planning *p, struct step_list *out)
 {
-    const struct function_spec *spec = &p->deployment->spec;
     *out = (struct step_list){0};
-    return request_plan(p,
-                        json_pack("{s:s, s:s, s:{}}", "name", spec->build_from + strlen("./"),
-                                  "target", spec->build_target, "images"),
-                        out);
+    return request_plan(p, request_of_file(&p->deployment->spec), out);
+}
+
+/* Returns whether the client must send more. An error shows when the function is built. */
+static bool reads_request(struct deployment *d)
+{
+    if (!build_context_suffices(&d->spec)) {
+        builder_result_need_path("");
+        return true;
+    }
+    struct errmsg ignored;
+    struct step_planning p = {.deployment = d, .arena = &d->arena, .msg = &ignored};
+    struct dockerfile f = {.p = &p, .request = mem_must(request_of_file(&d->spec))};
+    const bool lacks = status_is_ok(request_begin(&f)) && status_is_ok(planner_run(&f)) &&
+                       build_context_request(json_object_get(f.answer, "reads"));
+    json_decref(f.request);
+    json_decref(f.answer);
+    return lacks;
+}
+
+void dockerfile_contexts_request(struct deployment *d)
+{
+    if (!build_context_is_unsent()) {
+        return;
+    }
+    bool lacks = false;
+    for (size_t i = 0; i < d->functions_count; i++) {
+        deployment_select(d, i);
+        lacks = reads_request(d) || lacks;
+    }
+    if (lacks) {
+        builder_rerun(NULL, builder_own());
+    }
 }
 
 struct status dockerfile_continue(struct step_planning *p, const char *where, const char *text,

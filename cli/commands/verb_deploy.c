@@ -1,5 +1,6 @@
 /* skep deploy: deploys a directory and waits for the first instance or the release, or prints a
  * plan. */
+#include "cli/build/dockerfile.h"
 #include "cli/build/function_build.h"
 #include "cli/common/cli.h"
 #include "cli/deploy/build_context.h"
@@ -261,6 +262,7 @@ static int deploy_here(struct deployment *d)
     if (builder_own() != BUILDER_NONE && !remote_deploy_accept(d, &code)) {
         return code;
     }
+    dockerfile_contexts_request(d);
     if (builder_own() != BUILDER_BUILD) { /* BUILDER_DEPLOY has come first. */
         deployment_warn(d);
     }

@@ -59,6 +59,10 @@ json_t *builder_head_read(FILE *from)
         json_decref(head);
         head = line_read(from);
     }
+    if (json_is_array(json_object_get(json_array_get(head, 0), "paths"))) {
+        json_auto_t *line = head;
+        head = json_incref(json_array_get(line, 0));
+    }
     if (!json_is_object(head)) {
         json_decref(head);
         return NULL;
@@ -145,9 +149,9 @@ bool builder_reads_ignored(const char *name)
 static json_t *result(void)
 {
     static json_t *all;
-    all = all != NULL
-              ? all
-              : mem_must(json_pack("{s:{}, s:[], s:[]}", "files", "needs_files", "drops_files"));
+    all = all != NULL ? all
+                      : mem_must(json_pack("{s:{}, s:[], s:[], s:[]}", "files", "needs_files",
+                                           "drops_files", "needs_paths"));
     return all;
 }
 
@@ -182,6 +186,11 @@ void builder_result_need_file(const char *path)
                             (uint64_t)json_integer_value(json_object_get(file, "bytes")));
     }
     (void)json_array_append_new(json_object_get(result(), "needs_files"), json_string(path));
+}
+
+void builder_result_need_path(const char *pattern)
+{
+    (void)json_array_append_new(json_object_get(result(), "needs_paths"), json_string(pattern));
 }
 
 void builder_result_drop_file(const char *path)

@@ -42,6 +42,8 @@ bool builder_result_set(const char *key, json_t *value);
 void builder_result_add_file(const char *path, const char *text);
 /* Has the client send a withheld file, if there is another run. */
 void builder_result_need_file(const char *path);
+/* Has the client send a part of the build context (cli/deploy/build_context.h), likewise. */
+void builder_result_need_path(const char *pattern);
 /* Has the client withhold a sent file again, since its layer is stored. */
 void builder_result_drop_file(const char *path);
 /* Exits, and has the client repeat the deploy in a builder of that kind. Nothing may have been

@@ -8,6 +8,7 @@
 #include "common/manifest/root.h"
 #include "common/mem.h"
 
+#include <fnmatch.h>
 #include <unistd.h>
 
 #define DOCKERIGNORE ".dockerignore"
@@ -29,7 +30,10 @@ struct context_rules {
     char file[PATH_MAX];    /* relative to the directory; empty: there is none */
     char context[PATH_MAX]; /* what the rules are relative to: empty, or a path with a slash */
     struct ignore rules;
-    struct ignore parents; /* the directories below which a path may be included again */
+    struct ignore parents;   /* the directories below which a path may be included again */
+    struct buffer *restored; /* gets the rules of .skepignore that override Skep's defaults */
+    const json_t *reads;     /* NULL: any path */
+    bool keeps_all;          /* The function also gets the directory as its code. */
 };
 
 /* Cleans the pattern as a path. Docker's ** may share a name with other characters. */
@@ -53,6 +57,20 @@ static struct status rule_add(struct ignore *to, const char *sign, struct bytes 
     const int size = snprintf(rule, sizeof rule, "%s%.*s%s", sign, (int)path.size, path.data, end);
     return size < (int)sizeof rule ? ignore_parse(to, "", bytes_of(rule, (size_t)size), NULL)
                                    : status_of(STATUS_LIMIT);
+}
+
+/* Only a rule that names such a file overrides a default: !src leaves src/__pycache__ out. */
+static struct status defaults_override(struct context_rules *r, const char *path)
+{
+    for (const char *part = path; *part == '/';) {
+        part++;
+        const size_t size = strcspn(part, "/");
+        if (ignore_names_default(part, size)) {
+            TRY(buffer_printf(r->restored, "!%.*s\n", (int)(part + size - path), path));
+        }
+        part += size;
+    }
+    return status_ok();
 }
 
 static struct status path_add(struct context_rules *r, bool includes, struct bytes path)
@@ -81,6 +99,10 @@ static struct status line_add(struct context_rules *r, const char *base, char *l
     }
     if (status_is_ok(s) && path.size > 0) {
         s = path_add(r, includes, bytes_of(whole.data, whole.size));
+    }
+    if (status_is_ok(s) && path.size > 0 && includes) {
+        (void)mem_must(status_is_ok(buffer_append(&whole, "", 1)) ? &whole : NULL);
+        s = defaults_override(r, (const char *)whole.data);
     }
     buffer_close(&path);
     buffer_close(&whole);
@@ -138,10 +160,57 @@ static void rules_close(struct context_rules *r)
     ignore_close(&r->parents);
 }
 
-static bool one_excludes(const void *data, const char *path, bool folder)
+/* ---- Lists ---- */
+
+/* Whether the file is a match of the pattern, is below one, or may lead to one. */
+static bool pattern_reaches(const char *pattern, const char *path, mode_t mode)
+{
+    while (*pattern != '\0' && *path != '\0') {
+        char part[PATH_MAX], name[PATH_MAX];
+        const size_t part_size = strcspn(pattern, "/"), name_size = strcspn(path, "/");
+        (void)snprintf(part, sizeof part, "%.*s", (int)part_size, pattern);
+        (void)snprintf(name, sizeof name, "%.*s", (int)name_size, path);
+        if (fnmatch(part, name, FNM_NOESCAPE) != 0) {
+            return false;
+        }
+        pattern += part_size + (pattern[part_size] == '/');
+        path += name_size + (path[name_size] == '/');
+    }
+    return *pattern == '\0' || S_ISDIR(mode) || S_ISLNK(mode);
+}
+
+static bool is_read(const json_t *reads, const char *path, mode_t mode)
+{
+    for (size_t i = 0; i < json_array_size(reads); i++) {
+        if (pattern_reaches(json_string_value(json_array_get(reads, i)), path, mode)) {
+            return true;
+        }
+    }
+    return reads == NULL;
+}
+
+/* Docker leaves sockets out too. */
+static bool one_excludes(const void *data, const char *path, mode_t mode)
 {
     const struct context_rules *r = data;
+    if (r->keeps_all) {
+        return false;
+    }
+    if (S_ISSOCK(mode) || !is_read(r->reads, path, mode)) {
+        return true;
+    }
+    const bool folder = S_ISDIR(mode);
     return ignore_has(&r->rules, path, folder) && !ignore_has(&r->parents, path, folder);
+}
+
+/* The omissions' own rules come after the restored ones, and so prevail. */
+static struct status list_open(const struct deployment *d, struct package_omissions without,
+                               struct buffer *restored, struct package_list *out,
+                               struct errmsg *msg)
+{
+    TRY(buffer_append(restored, without.rules.data, without.rules.size));
+    without.rules = bytes_of(restored->data, restored->size);
+    return package_list_open(out, d->folder, &without, msg);
 }
 
 struct context_union {
@@ -149,11 +218,11 @@ struct context_union {
     size_t count;
 };
 
-static bool all_exclude(const void *data, const char *path, bool folder)
+static bool all_exclude(const void *data, const char *path, mode_t mode)
 {
     const struct context_union *u = data;
     size_t i = 0;
-    while (i < u->count && one_excludes(&u->each[i], path, folder)) {
+    while (i < u->count && one_excludes(&u->each[i], path, mode)) {
         i++;
     }
     return i == u->count;
@@ -164,21 +233,109 @@ struct status build_context_list_all(const struct deployment *d, struct package_
 {
     const struct context_union u = {mem_must(mem_zalloc(d->functions_count, sizeof *u.each)),
                                     d->functions_count};
+    struct buffer restored = {0};
     struct status s = status_ok();
     without.excludes = all_exclude;
     without.data = &u;
     for (size_t i = 0; i < u.count && status_is_ok(s); i++) {
-        if (build_context_replaces_code(&d->functions[i].spec)) {
-            without.any_links = true;
-            s = rules_load(&u.each[i], d->folder, &d->functions[i].spec, msg);
-        }
+        struct context_rules *r = &u.each[i];
+        r->restored = &restored;
+        r->reads = d->context_reads;
+        r->keeps_all = !build_context_replaces_code(&d->functions[i].spec);
+        without.any_links = without.any_links || !r->keeps_all;
+        s = rules_load(r, d->folder, &d->functions[i].spec, msg);
     }
-    s = status_is_ok(s) ? package_list_open(out, d->folder, &without, msg) : s;
+    if (status_is_ok(s)) {
+        s = list_open(d, without, &restored, out, msg);
+    }
+    buffer_close(&restored);
     for (size_t i = 0; i < u.count; i++) {
         rules_close(&u.each[i]);
     }
     mem_free(u.each);
     return s;
+}
+
+/* ---- What a client sends ---- */
+
+static const json_t *client_reads;
+
+/* Installers read files that only they know, and a step of the manifest is planned only after the
+ * earlier steps have run. clients/python/skep/_cli/manifest.py has the same rule. */
+bool build_context_suffices(const struct function_spec *spec)
+{
+    return build_context_replaces_code(spec) && spec->build_steps_count == 0 &&
+           spec->packages_python_count + spec->packages_conda_count == 0;
+}
+
+/* False if the path leads through a link, whose target a builder would lack, or is no pattern for
+ * itself. */
+static bool first_read_add(const struct deployment *d, json_t *reads, const char *name,
+                           const char *suffix)
+{
+    char given[3 * PATH_MAX], real[PATH_MAX];
+    const char *root = d->code->files.path;
+    (void)snprintf(given, sizeof given, "%s/%s%s", root, name, suffix);
+    if (strchr(name, '[') != NULL || (realpath(given, real) != NULL && strcmp(real, given) != 0)) {
+        return false;
+    }
+    return json_array_append_new(reads, json_text(given + strlen(root) + 1)) == 0;
+}
+
+/* The other files of a plan are those of builder_reads_ignored. */
+json_t *build_context_first_reads(const struct deployment *d)
+{
+    json_auto_t *reads = mem_must(json_array());
+    for (size_t i = 0; i < d->functions_count; i++) {
+        const struct function_spec *spec = &d->functions[i].spec;
+        if (!build_context_suffices(spec)) {
+            return NULL;
+        }
+        const char *dockerfile = spec->build_from + strlen("./");
+        const bool is_below = spec_has_context(spec) && strcmp(spec->build_context, ".") != 0;
+        const bool has_rules = is_below
+                                   ? first_read_add(d, reads, spec->build_context, "/" DOCKERIGNORE)
+                                   : first_read_add(d, reads, "", DOCKERIGNORE);
+        if (!has_rules || !first_read_add(d, reads, dockerfile, "") ||
+            !first_read_add(d, reads, dockerfile, DOCKERIGNORE)) {
+            return NULL;
+        }
+    }
+    return first_read_add(d, reads, MANIFEST_FILE, "") ? json_incref(reads) : NULL;
+}
+
+void build_context_sent_set(const json_t *reads)
+{
+    client_reads = reads;
+}
+
+bool build_context_is_unsent(void)
+{
+    return client_reads != NULL && json_array_size(client_reads) == 0;
+}
+
+static bool is_sent(const json_t *path)
+{
+    for (size_t i = 0; i < json_array_size(client_reads); i++) {
+        const json_t *sent = json_array_get(client_reads, i);
+        if (json_string_length(sent) == 0 || json_equal(sent, path)) {
+            return true;
+        }
+    }
+    return client_reads == NULL;
+}
+
+bool build_context_request(const json_t *reads)
+{
+    bool lacks = false;
+    for (size_t i = 0; i < json_array_size(reads); i++) {
+        const json_t *path = json_array_get(reads, i);
+        if (!is_sent(path)) {
+            builder_result_need_path(json_string_value(path));
+            lacks = true;
+        }
+    }
+    return lacks;
 }
 
 /* ---- Modes and links ---- */
@@ -224,17 +381,29 @@ static json_t *entry_describe(const struct package_list *list, const struct pack
     return json_pack("{s:s, s:i, s:o*}", "path", e->path, "mode", (int)mode, "link", link);
 }
 
-struct status build_context_describe(const struct deployment *d, json_t *request,
-                                     struct errmsg *msg)
+struct status build_context_describe(struct deployment *d, json_t *request, struct errmsg *msg)
 {
-    struct context_rules r = {.file = ""};
+    json_t *reads = json_object_get(request, "reads");
+    if (build_context_request(reads)) {
+        builder_hold_close(&d->installer);
+        builder_rerun(NULL, builder_own());
+    }
+    if (d->context_reads == NULL) {
+        d->context_reads = mem_must(json_array());
+    }
+    (void)mem_must(json_array_extend(d->context_reads, reads) == 0 ? reads : NULL);
+    struct buffer restored = {0};
+    struct context_rules r = {.file = "", .restored = &restored, .reads = reads};
     struct package_list list = {0};
     const struct package_omissions without = {.rules = bytes_of(d->omitted.data, d->omitted.size),
                                               .excludes = one_excludes,
                                               .data = &r,
                                               .any_links = true};
     struct status s = rules_load(&r, d->folder, &d->spec, msg);
-    s = status_is_ok(s) ? package_list_open(&list, d->folder, &without, msg) : s;
+    if (status_is_ok(s)) {
+        s = list_open(d, without, &restored, &list, msg);
+    }
+    buffer_close(&restored);
     rules_close(&r);
     TRY(s);
     if (d->cli->without_modules) {
@@ -246,8 +415,9 @@ struct status build_context_describe(const struct deployment *d, json_t *request
         good = json_array_append_new(files, entry_describe(&list, &list.entries[i])) == 0;
     }
     package_list_close(&list);
-    json_t *fields = json_pack("{s:o, s:o, s:s}", "files", files, "folder", json_text(d->folder),
-                               "ignore", r.file);
+    json_t *fields = json_pack("{s:o, s:o, s:s, s:s, s:b}", "files", files, "folder",
+                               json_text(d->folder), "ignore", r.file, "defaults", ignore_defaults,
+                               "is_upload", builder_own() != BUILDER_NONE);
     return json_object_update_new(request, fields) == 0 && good
                ? status_ok()
                : status_fail(msg, STATUS_NOMEM, "out of memory");

@@ -225,11 +225,11 @@ static enum code_kind code_kind_of(const struct deployment *d, const struct func
     return needs_modules ? CODE_WITH_MODULES : CODE_USUAL;
 }
 
-static bool excludes_all(const void *data, const char *path, bool folder)
+static bool excludes_all(const void *data, const char *path, mode_t mode)
 {
     (void)data;
     (void)path;
-    (void)folder;
+    (void)mode;
     return true;
 }
 
@@ -413,6 +413,7 @@ void deployment_close(struct deployment *d)
         code_close(&d->codes[i]);
     }
     buffer_close(&d->omitted);
+    json_decref(d->context_reads);
     arena_close(&d->dropped_arena);
     arena_close(&d->arena);
     *d = (struct deployment){0};
@@ -513,10 +514,15 @@ bool deployment_cluster_is_older(const struct deployment *d, uint32_t version)
     return status_is_older(d, "cluster_version", version);
 }
 
+bool deployment_an_agent_is_older(const struct deployment *d, uint32_t version)
+{
+    return status_is_older(d, "oldest_agent_version", version);
+}
+
 bool deployment_names_by_lists(const struct deployment *d)
 {
     return !deployment_cluster_is_older(d, IMAGE_NAME_VERSION) &&
-           !status_is_older(d, "oldest_agent_version", IMAGE_NAME_VERSION);
+           !deployment_an_agent_is_older(d, IMAGE_NAME_VERSION);
 }
 
 /* An older cluster cannot store a zone's exceptions, so its schedules follow the zone's rule

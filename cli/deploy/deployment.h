@@ -90,6 +90,7 @@ struct deployment {
     struct records dropped; /* the functions that the deploy deletes: application.h */
     struct arena dropped_arena;
     struct buffer omitted; /* rules as in .skepignore */
+    json_t *context_reads; /* the paths that steps read (build_context.h); NULL: any path */
     /* Without the omitted files, and with them. The second is packed only if a function has no
      * packages.npm, and may need the directory's node_modules. The third has no files, for
      * functions whose Dockerfile copies them. */
@@ -136,6 +137,7 @@ bool deployment_is_denied(const struct deployment *d, struct errmsg *why);
 void deployment_close(struct deployment *d);
 
 bool deployment_cluster_is_older(const struct deployment *d, uint32_t version);
+bool deployment_an_agent_is_older(const struct deployment *d, uint32_t version);
 /* Whether the cluster and all its agents take layers that their lists name (image_name.h). */
 bool deployment_names_by_lists(const struct deployment *d);
 /* The row, in the arena, of the image that the function gets by that name; NULL: there is none.

@@ -67,6 +67,7 @@ struct remote {
     struct package archive;
     json_t *originals;         /* build_context.h */
     json_t *files, *variables; /* of the preamble; NULL: they are in the archive, or the words */
+    json_t *paths;             /* that builders have asked for; NULL: the archive has all files */
     struct name function;      /* empty: the deploy has ended */
     int runs;                  /* since the last run that stored a layer of files */
 };
@@ -161,10 +162,13 @@ static struct status archive_make(struct remote *r, struct errmsg *msg)
 static struct status head_make(struct remote *r, struct errmsg *msg)
 {
     const char *folder = r->deployment->code->files.path;
-    json_auto_t *head = json_pack("{s:o, s:O}", "above", workspace_roots_collect(folder),
-                                  "originals", r->originals);
+    json_auto_t *head = json_pack("{s:o, s:O, s:O*}", "above", workspace_roots_collect(folder),
+                                  "originals", r->originals, "paths", r->paths);
     if (head == NULL) {
         return status_fail(msg, STATUS_INVALID, "%.200s: the path is not valid UTF-8", folder);
+    }
+    if (r->paths != NULL) { /* An older builder refuses an array, and builds nothing from a part. */
+        head = mem_must(json_pack("[o]", head));
     }
     r->head.size = 0;
     TRY(builder_preamble_write(r->files, r->variables, r->archive.fd, &r->head));
@@ -235,6 +239,13 @@ static void needs_take(struct remote *r, json_t *result)
                           json_integer_value(json_object_get(file, "bytes")) >> 20);
         }
     }
+    json_array_foreach(json_object_get(result, "needs_paths"), i, path) {
+        if (r->paths != NULL && json_is_string(path)) {
+            (void)json_array_append(r->paths, path);
+            (void)json_array_append(r->deployment->context_reads, path);
+            package_close(&r->archive);
+        }
+    }
     if (json_is_true(json_object_get(result, "needs_one_archive"))) {
         one_archive_choose(r);
     }
@@ -257,6 +268,15 @@ static struct status run_once(struct remote *r, int *code, struct errmsg *msg)
     struct status s = builder_hold_run(&hold, &command, code, msg);
     s = status_is_ok(s) ? builder_hold_result(&hold, &result, msg) : s;
     builder_hold_close(&hold);
+    if (status_is_ok(s) && *code == CLI_USAGE && r->paths != NULL &&
+        json_object_get(result, "reads_paths") == NULL) {
+        (void)fputs("skep: the builder is of an older release; sending the whole directory\n",
+                    stderr);
+        json_decrefp(&r->paths);
+        json_decrefp(&r->deployment->context_reads);
+        package_close(&r->archive);
+        return s;
+    }
     if (status_is_ok(s) && *code == CLI_USAGE && r->head.data[0] == '[' &&
         json_object_get(result, "reads_preamble") == NULL) {
         (void)fputs("skep: the builder is of an older release; trying its format\n", stderr);
@@ -285,6 +305,8 @@ int remote_deploy_run(struct deployment *d)
     if (!space_find(d, &space, &code) || (d->client = cli_connect(d->cli, &code)) == NULL) {
         return code;
     }
+    d->context_reads = build_context_first_reads(d);
+    r.paths = d->context_reads != NULL ? mem_must(json_array()) : NULL;
     r.files = mem_must(json_object());
     r.variables = mem_must(json_array());
     for (size_t i = 0; i < d->variables.count; i++) {
@@ -301,6 +323,7 @@ int remote_deploy_run(struct deployment *d)
     package_close(&r.archive);
     buffer_close(&r.head);
     json_decref(r.originals);
+    json_decref(r.paths);
     json_decref(r.files);
     json_decref(r.variables);
     return status_is_ok(s) ? code : cli_fail(s, msg.text);

@@ -15,8 +15,9 @@
 #include <unistd.h>
 
 /* History, environments of the machine where they were made, and what tools keep for themselves. */
-static const char always[] = ".git\n.hg\n.svn\n.venv/\n__pycache__/\n.pytest_cache/\n.mypy_cache/\n"
-                             ".ruff_cache/\n.tox/\n.nox/\n.DS_Store\n" IGNORE_FILE "\n";
+const char ignore_defaults[] =
+    ".git\n.hg\n.svn\n.venv/\n__pycache__/\n.pytest_cache/\n.mypy_cache/\n"
+    ".ruff_cache/\n.tox/\n.nox/\n.DS_Store\n" IGNORE_FILE "\n";
 
 /* ---- Reading ---- */
 
@@ -187,7 +188,7 @@ struct status ignore_parse(struct ignore *i, const char *base, struct bytes text
 struct status ignore_open(struct ignore *out, struct errmsg *msg)
 {
     struct ignore i = {0};
-    struct status s = ignore_parse(&i, "", bytes_of(always, sizeof always - 1), msg);
+    struct status s = ignore_parse(&i, "", bytes_of(ignore_defaults, strlen(ignore_defaults)), msg);
     if (status_is_ok(s)) {
         *out = i;
     } else {
@@ -301,6 +302,19 @@ bool ignore_has(const struct ignore *i, const char *path, bool folder)
 {
     const struct ignore_rule *r = rule_find(i, path, folder);
     return r != NULL && !r->back;
+}
+
+bool ignore_names_default(const char *pattern, size_t size)
+{
+    if (strspn(pattern, "*") >= size) {
+        return false;
+    }
+    for (const char *name = ignore_defaults; *name != '\0'; name = strchr(name, '\n') + 1) {
+        if (part_matches(pattern, size, name, strcspn(name, "/\n"))) {
+            return true;
+        }
+    }
+    return false;
 }
 
 bool ignore_keeps(const struct ignore *i, const char *path)

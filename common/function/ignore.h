@@ -28,6 +28,12 @@ struct ignore {
     struct buffer warnings; /* a line for each rule that probably does not do what was meant */
 };
 
+/* The rules that always count: one name on each line. */
+extern const char ignore_defaults[];
+/* Whether the pattern for one name, which ends with a NUL or a slash after `size` bytes, matches
+ * one of those. A pattern of stars alone does not count. */
+bool ignore_names_default(const char *pattern, size_t size);
+
 /* Starts with the rules that always count. NOMEM; *out is written only on success. */
 NODISCARD struct status ignore_open(struct ignore *out, struct errmsg *msg);
 /* Adds the rules of the file in the directory `base`, a relative path that is empty at the top.

@@ -186,7 +186,7 @@ static bool is_left_out(const struct walk *w, const char *path, const struct sta
                     (st->st_dev == w->left_out.st_dev && st->st_ino == w->left_out.st_ino));
     const struct package_omissions *o = &w->omissions;
     return without || ignore_has(&w->ignored, path, S_ISDIR(st->st_mode)) ||
-           (o->excludes != NULL && o->excludes(o->data, path, S_ISDIR(st->st_mode)));
+           (o->excludes != NULL && o->excludes(o->data, path, st->st_mode));
 }
 
 /* Takes the folder's descriptor. path holds the folder's own path, of `used` bytes, and has room

@@ -39,7 +39,7 @@ struct package_omissions {
     /* Says which regular files are listed whatever the rules say, by their names. May be NULL. */
     bool (*forced)(const char *name);
     /* Leaves out more paths, whatever the rules say. May be NULL. */
-    bool (*excludes)(const void *data, const char *path, bool folder);
+    bool (*excludes)(const void *data, const char *path, mode_t mode);
     const void *data;
     bool any_links; /* A link that leaves the directory is listed, with the target ".". */
 };

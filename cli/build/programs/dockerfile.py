@@ -2,7 +2,8 @@
 
 usage: dockerfile.py WHEEL < REQUEST
 
-The request and the answer are JSON. The answer has `error`, or the images that the request `needs`, or `stages`, `config` and `notes`.
+The request and the answer are JSON. The answer has `error`; or what the request lacks: the images that it `needs`, and the paths that a step `reads`; or
+`stages`, `config` and `notes`. The request's `files` are those at and below its own `reads`, in which only * is a wildcard.
 A stage refers to earlier stages by their index, and the last stage is the result. Configurations have the form of OCI.
 """
 
@@ -13,8 +14,10 @@ import copy
 import csv
 import fnmatch
 import importlib
+import itertools
 import json
 import os
+import pathlib
 import posixpath
 import re
 import signal
@@ -132,44 +135,80 @@ class Context:
 
     def __init__(self, request: Json) -> None:
         self.folder, self.entries, self.ignore_file = request["folder"], request["files"], request["ignore"]
-        rules = read_rules(self.folder, self.ignore_file)
+        self.request, self.rules = request, read_rules(self.folder, self.ignore_file)
+        self.unlisted: list[str] = []  # the paths that steps read, and that the request does not cover
+        self.missing = ("", "")  # where the last resolve stopped, and the whole path from there
         chosen = request.get("context", "")
         self.base = "" if chosen in ("", ".") else chosen + "/"  # All paths below are relative to it.
-        if self.base and not any(entry["path"] == chosen and stat.S_ISDIR(entry["mode"]) for entry in self.entries):
+        self.place = f"the context {chosen}" if self.base else "the function's directory"
+        is_listed = request.get("reads") != []
+        if self.base and is_listed and not any(entry["path"] == chosen and stat.S_ISDIR(entry["mode"]) for entry in self.entries):
             raise Refusal(f"build.context: {chosen} is not a directory, or .skepignore excludes it")
         self.beside = "" if chosen or "text" in request else posixpath.dirname(request["name"])  # It may be the context that the author means.
         self.index = {entry["path"][len(self.base):]: i for i, entry in enumerate(self.entries) if entry["path"].startswith(self.base)}
         self.children: dict[str, list[str]] = {}
-        self.paths = {"", *select(list(self.index), rules)}
+        self.paths = {"", *select(list(self.index), self.rules)}
         for path in sorted(self.paths - {""}):
             self.children.setdefault(posixpath.dirname(path), []).extend([] if OWN_FILES.fullmatch(path) else [path])
 
-    def resolve(self, path: str) -> str | None:
+    def require(self, *parts: str) -> str:
+        """Clients match patterns in different ways, so the other wildcards become *. Returns the path up to the first ".." in it."""
+        path = absolute("", "/".join(itertools.takewhile(lambda part: part != "..", parts)))[1:]
+        pattern = re.sub(r"\[[^/]*\]|[?[]", "*", self.base + path).removesuffix("/")
+        if not any(covers(known, pattern) for known in [*self.request.get("reads", [""]), *self.unlisted]):
+            self.unlisted.append(pattern)
+        return path
+
+    def resolve(self, path: str, *below: str) -> str | None:
+        """`below` are the further parts of a pattern, if a step reads only those."""
         done, parts, links = "", path.split("/"), 0
         while parts:
             done = absolute(done, parts.pop(0))[1:]
             if done not in self.paths or links > LINKS_MAX:
+                self.missing = done, self.require(done, *parts, *below)
                 return None
             if done and (link := self.entries[self.index[done]].get("link")):
                 done, parts, links = "" if link[0] == "/" else posixpath.dirname(done), link.split("/") + parts, links + 1
+        self.require(done, *below)
         return done
+
+    def why_missing(self) -> str:
+        """The rules come first, since a builder does not have the files that they exclude."""
+        first, whole = self.missing
+        name, local = posixpath.basename(first), os.path.join(self.folder, self.base, first)
+        if self.rules and library().PatternMatcher(self.rules).matches(whole):
+            line = max(i for i, rule in enumerate(self.rules) if library().PatternMatcher([rule]).matches(whole))
+            return f"{self.ignore_file}:{line + 1} excludes it, with the rule {self.rules[line].strip()}"
+        if name in self.request["defaults"].replace("/", "").split():
+            rules_file = self.ignore_file or self.base + (".skepignore" if "text" in self.request else ".dockerignore")
+            return f"Skep excludes {name} by default; add the line !{first} to {rules_file}"
+        has_rules = any(os.path.exists(os.path.join(self.folder, parent, ".skepignore")) for parent in pathlib.PurePath(self.base + first).parents)
+        if first in self.paths or not os.path.lexists(local):
+            return f"is not in {self.place}" + (", or .skepignore excludes it" if has_rules and self.request["is_upload"] else "")
+        if stat.S_ISSOCK(os.lstat(local).st_mode):
+            return "is a socket, which cannot be copied"
+        return ".skepignore excludes it" if has_rules or name != "node_modules" else "packages.npm replaces node_modules"
 
     def find(self, source: str) -> list[tuple[str, str]]:
         """The name and the real path of each match. A wildcard may match nothing."""
         path = absolute("", source)[1:]
         if (real := self.resolve(path)) is not None:
             return [(posixpath.basename(path), real)]
+        if self.unlisted:
+            return []  # The plan is made again with more files.
         if not re.search(r"[*?[]", path):
-            outside = posixpath.normpath(source).split("/")[0] == ".."
-            place = f"the context {self.base[:-1]}" if self.base else "the function's directory"
             if self.is_beside_dockerfile(path):
-                raise ValueError(f"{source}: is not in {place}, but beside the Dockerfile; {self.context_advice()}")
-            raise ValueError(f"{source}: " + (f"is outside {place}" if outside else
-                                              f"is not in {place}, or {self.ignore_file or '.dockerignore'} or .skepignore excludes it")
-                             + ("; add the line !.git to .skepignore" if path.split("/")[0] == ".git" else ""))
-        found = [("", "")]
-        for part in path.replace("[^", "[!").split("/"):
-            found = [(name, child if (real := self.resolve(child)) is None else real) for _, parent in found for child in self.children.get(parent, ())
+                raise ValueError(f"{source}: is not in {self.place}, but beside the Dockerfile; {self.context_advice()}")
+            if self.beside:
+                self.require(self.beside, path)  # A builder may not have that file yet.
+            if self.unlisted:
+                return []
+            outside = posixpath.normpath(source).split("/")[0] == ".."
+            raise ValueError(f"{source}: " + (f"is outside {self.place}" if outside else self.why_missing()))
+        found, parts = [("", "")], path.replace("[^", "[!").split("/")
+        while parts:
+            part = parts.pop(0)
+            found = [(name, child if (real := self.resolve(child, *parts)) is None else real) for _, parent in found for child in self.children.get(parent, ())
                      if fnmatch.fnmatchcase(name := posixpath.basename(child), part)]
         return found
 
@@ -202,6 +241,12 @@ class Context:
         with contextlib.suppress(EOFError, tarfile.TarError), tarfile.open(os.path.join(self.folder, self.base, path)) as archive:
             return archive.next() is not None
         return re.search(r"\.(tar(\.(gz|bz2|xz|zst))?|t[gbx]z2?)$", path) is not None
+
+
+def covers(known: str, pattern: str) -> bool:
+    """Whether all that the pattern matches is at or below the matches of the known pattern."""
+    above, parts = known.split("/"), pattern.split("/")
+    return not known or (len(above) <= len(parts) and all(map(fnmatch.fnmatchcase, parts, above)))
 
 
 def read_rules(folder: str, name: str) -> list[str]:
@@ -426,6 +471,7 @@ class Plan:
         self.stages: list[Json] = []
         self.notes: list[str] = []
         self._context: Context | None = None
+        self.lacks_images = False
         with at(request["name"]):
             self.text: str = request["text"] if self.is_fragment else read_text(os.path.join(request["folder"], request["name"]))
             self.parse()
@@ -438,7 +484,7 @@ class Plan:
         return self._context
 
     def expand(self, text: str, variables: dict[str, str], **options: bool) -> str:
-        value: str = library().ShellLex(self.escape, env=variables, skip_unset_env=False, **options).process_word(text)
+        value: str = library().ShellLex(self.escape, env=variables, skip_unset_env=self.lacks_images, **options).process_word(text)
         if len(value) > len(text) + VALUE_BYTES_MAX:
             raise ValueError(f"variables add more than {VALUE_BYTES_MAX} characters to a value")
         return value
@@ -546,6 +592,14 @@ class Plan:
         stage.config["Env"] = [f"{name}={value}" for name, value in stage.env.items()]
         return stage, {"where": where, "parent": parent.index, "steps": stage.steps}
 
+    def guess_reads(self, block: int) -> Json:
+        """The paths that are known without the variables of the base images. Asking for them now saves a run."""
+        self.lacks_images = True
+        with contextlib.suppress(Refusal):
+            self.stage(block)
+        reads = [path for path in self._context.unlisted if "$" not in path] if self._context else []
+        return {"reads": reads} if reads else {}
+
     def answer(self) -> Json:
         name, target = self.request["name"], self.request["target"].lower()
         if target and target not in self.names:
@@ -553,8 +607,10 @@ class Plan:
         block = self.names.get(target, len(self.blocks) - 1)
         self.need(block, name)
         if needs := {source: where for source, where in self.needed.items() if isinstance(source, str) and source not in ("scratch", *self.request["images"])}:
-            return {"needs": needs}
+            return {"needs": needs} | self.guess_reads(block)
         result = self.stage(block)
+        if self._context and self._context.unlisted:
+            return {"reads": self._context.unlisted}
         result.steps += [step | {"user": result.config.get("User", "")} for step in result.volumes]
         notes = [f"build.args: {name} has no ARG {arg}" for arg in self.given if arg not in self.declared and not self.is_fragment]
         return {"stages": self.stages, "config": result.config, "notes": self.notes + notes}

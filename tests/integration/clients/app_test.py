@@ -394,6 +394,14 @@ class LocalFiles(Case):
             self.assertIn("RUN apk \\\n  add curl git\n", text)
             self.assertEqual(self.files(json.loads(text.partition("COPY")[2])[0] + "/.."), {"src/x": name})
 
+    def test_a_dockerfile_gets_the_paths_of_its_arguments_and_exceptions(self):
+        self.write({"Dockerfile": "ARG APP=a\nFROM alpine\nARG APP\nCOPY .git ${APP} lib/$HOME/x /to/\nRUN --mount=source=m,target=/m true\n",
+                    ".dockerignore": "!.git\n!b", "a/x": "", "b/x": "", "b/__pycache__/x": "", "lib/root/x": "", ".git/HEAD": "", "m/x": "", "other": ""})
+        found = self.functions('@app.function(image=Image.from_dockerfile("Dockerfile", build_args={"APP": "b"}))\ndef f(): pass\n')
+        text = (self.stage / found["my-app-f"]["image"]).read_text()
+        context = json.loads(text.partition("COPY")[2].splitlines()[0])[0] + "/.."
+        self.assertEqual(self.files(context), {".skepignore": "!.git\n", ".git/HEAD": "", "b/x": "", "lib/root/x": "", "m/x": ""})
+
     def test_an_installed_module_comes_without_its_neighbors(self):
         for folder, expected in (("project", {"own.py", "neighbor.py"}), ("site-packages", set())):
             self.write({f"{folder}/own.py": "import neighbor", f"{folder}/neighbor.py": ""})

@@ -2,6 +2,7 @@
 
 import hashlib
 import pathlib
+import socket
 import subprocess
 import tempfile
 import unittest
@@ -136,6 +137,29 @@ class Dockerfiles(ClusterCase):
             client.skep("deploy", folder, "--no-trial", *options, timeout=SECONDS)
             self.assertEqual(self.cluster.call(name).split(), [b"./copy", b"./go.mod", b"./lib/a.py"])
 
+    def test_each_client_takes_only_what_steps_read(self) -> None:
+        laptop = Laptop(tempfile.mkdtemp(dir=self.top))
+        laptop.environ["SKEP_CONTEXTS"] = self.cluster.contexts
+        text = """FROM server
+                  USER 0
+                  ARG FILE=README.md
+                  COPY $FILE latest */keep .git/HEAD $GREETING /to/
+                  RUN --mount=source=uv.lock,target=/lock cp /lock /to/ && cd /to && find . -type f | sort >/result
+                  """
+        for name, client, options in ("own", self.cluster, []), ("sent", self.cluster, ["--remote"]), ("packed", laptop, []):
+            folder = self.project(name, text.replace("/to", f"/{name}"), "command: [cat, /result]\nbuild: {args: {FILE: private.txt}}\n")
+            write_files(folder, {".git/HEAD": "", "hello/a": "", "hello/__pycache__/a": "", "uv.lock": "", ".venv/a": "", "node_modules/a/b": "",
+                                 ".dockerignore": "*.log\n**/*.tmp\n!.git\n!hello\n"})
+            subprocess.run(["mkfifo", "pipe", "src/pipe", "node_modules/a/pipe"], cwd=folder, check=True)  # No client can list these.
+            with socket.socket(socket.AF_UNIX) as listener:
+                listener.bind(str(folder / "hello/s"))
+            client.skep("deploy", folder, "--no-trial", *options, timeout=SECONDS)
+            self.assertEqual(self.cluster.call(name).decode().split(), ["./HEAD", "./a", "./a.txt", "./lock", "./private.txt", "./util.py"], name)
+            for source, reason in ("top.log", ".dockerignore:1 excludes it"), (".venv/a", "add the line !.venv to .dockerignore"):
+                write_files(folder, {"Dockerfile": f"FROM base\nCOPY {source} /\n"})
+                failing = {"code": USAGE} if client is laptop else {"check": False}
+                self.assertIn(reason, client.skep("deploy", folder, *options, timeout=SECONDS, **failing).stderr.decode())
+
     def test_init_makes_a_server_whose_context_is_not_its_code(self) -> None:
         folder = self.top / "My Site"
         write_files(folder, {"Dockerfile": 'FROM server\nCOPY page cgi-bin/index.cgi\nEXPOSE 8080\nUSER 0\nRUN rm index.html && chmod +x cgi-bin/*\n'
@@ -145,7 +169,9 @@ class Dockerfiles(ClusterCase):
         self.assertEqual(self.cluster.skep("exec", "my-site", "--", "ls", "/srv/cgi-bin").stdout, b"index.cgi\n")
         write_files(folder, {"notes.txt": "not copied"})
         self.assertEqual(self.cluster.rows("deploy", folder, timeout=SECONDS)[0]["revision"], first)
-        self.assertIn(b"notes.txt", self.cluster.skep("deploy", folder, "--plan").stdout)
+        listed = self.cluster.skep("deploy", folder, "--plan").stdout
+        self.assertIn(b"page", listed.rpartition(b"(cached)")[2])
+        self.assertNotIn(b"notes.txt", listed)
 
     def test_init_without_a_dockerfile_makes_a_handler_and_replaces_nothing(self) -> None:
         self.cluster.skep("init", self.top / "fresh", "--name", "greeter")

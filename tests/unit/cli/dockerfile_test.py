@@ -6,6 +6,7 @@ import os
 import pathlib
 import random
 import runpy
+import stat
 import sys
 import tarfile
 import tempfile
@@ -35,7 +36,7 @@ class Planner(unittest.TestCase):
         (self.folder / "Dockerfile").write_bytes(dockerfile.encode() if isinstance(dockerfile, str) else dockerfile)
         (self.folder / ".dockerignore").write_text(rules)
         return PROGRAM["plan"]({"name": "Dockerfile", "folder": str(self.folder), "ignore": ".dockerignore", "files": self.files, "args": {}, "target": "",
-                                "images": IMAGES} | more)
+                                "images": IMAGES, "defaults": ".git\n.venv/\n", "is_upload": False} | more)
 
     def step(self, lines: str, rules: str = "", **more: Any) -> Any:
         return self.plan(f"FROM server\n{lines}\n", rules, **more)["stages"][-1]["steps"][-1]
@@ -74,6 +75,47 @@ class Planner(unittest.TestCase):
         self.assertEqual(self.copied("--exclude=lib --exclude=*.md src README.md"), ["main.py", "run.sh"])
         self.assertIn(".dockerignore:2: ", self.plan("FROM base\nCOPY . .", "a\n[b")["error"])
         self.assertIn("excludes it", self.plan("FROM base\nCOPY latest .", "src")["error"])
+
+    def listed(self, text: str, **more: Any) -> list[str]:
+        """Sends what the planner asks for, as a client does. The plan must copy the same as with all files."""
+        from skep._cli.ignore import reaches
+
+        def sources(answer: Any, files: list[Any]) -> list[str]:
+            steps = [step for stage in answer["stages"] for step in stage.get("steps", ())]
+            return [files[file["file"]]["path"] for step in steps for part in (step, *step.get("mounts", ())) for file in part.get("files", ())]
+
+        reads: list[str] = []
+        while True:
+            files = [file for file in self.files if any(reaches(path, file["path"], not stat.S_ISREG(file["mode"])) for path in reads)]
+            answer = self.plan(text, reads=reads, files=files, **more)
+            if "reads" not in answer:
+                self.assertEqual(sources(answer, files), sources(self.plan(text, **more), self.files))
+                return [file["path"] for file in files if stat.S_ISREG(file["mode"])]
+            reads = reads + answer["reads"]
+
+    def test_only_the_paths_that_steps_read_are_listed(self) -> None:
+        for lines, names in {"RUN x": [], "COPY README.md /": ["README.md"], "COPY latest /": ["src/lib/util.py"], "COPY l*/*.py /": ["src/lib/util.py"],
+                             "COPY */main.p[xy] ?v.lock /": ["src/main.py", "uv.lock"], "RUN --mount=source=data,target=/d x": ["data/two words.txt"],
+                             "ARG D=data\nCOPY $D/lib /": ["src/lib/util.py"], "COPY src/m${A#im}* uv.lock /": ["uv.lock"],
+                             "COPY . /\nFROM base\nCOPY src/../private.txt /": ["private.txt"]}.items():
+            self.assertEqual(self.listed(f"FROM server\n{lines}\n", args={"D": "src"}), names, lines)
+        self.assertIn("bundle", self.listed("FROM base\nRUN --mount=target=/all x"))
+
+    def test_paths_are_requested_with_the_images_unless_they_depend_on_those(self) -> None:
+        answer = self.plan("FROM other\nARG A=src\nCOPY $A $HOME/ a.[ch] /to/", reads=[], files=[])
+        self.assertEqual(answer, {"needs": {"other": "Dockerfile:1"}, "reads": ["src", "a.*"]})
+
+    def test_a_missing_source_has_a_reason(self) -> None:
+        def reason(source: str, rules: str = "", **more: Any) -> str:
+            return str(self.plan(f"FROM base\nCOPY {source} /", rules, **more)["error"].removeprefix(f"Dockerfile:2: {source}: "))
+
+        self.assertEqual(reason("latest/util.py", "*.md\n# src\nsrc/l*\n!src/main.py"), ".dockerignore:3 excludes it, with the rule src/l*")
+        self.assertEqual(reason("src/.venv/bin"), "Skep excludes .venv by default; add the line !src/.venv to .dockerignore")
+        for name in ".skepignore", "hidden":
+            (self.folder / name).write_text("hidden")
+        self.assertEqual(reason("hidden"), ".skepignore excludes it")
+        self.assertEqual(reason("absent"), "is not in the function's directory")
+        self.assertEqual(reason("absent", is_upload=True), "is not in the function's directory, or .skepignore excludes it")
 
     def test_a_fragment_continues_an_image(self) -> None:
         more = {"name": "skep.yaml:7", "images": {"": {"WorkingDir": "/srv"}}}

@@ -9,6 +9,7 @@ import io
 import json
 import os
 import pathlib
+import posixpath
 import stat
 import tarfile
 from collections.abc import Iterator
@@ -75,24 +76,47 @@ def _roots_above(directory: str) -> list[dict[str, object]]:
 class Archive:
     """A builder's input. Without `with_modules`, each node_modules is sent empty, since packages.npm usually replaces it.
 
-    With `withholds`, each large file is empty in `data`, and `files` describes it.
+    With `withholds`, each large file is empty in `data`, and `files` describes it. With `paths`, which builders have asked for, the archive has only
+    those and what a plan needs. The attribute is None if it has all files anyway.
     """
 
-    def __init__(self, directory: str, with_modules: bool, withholds: bool = True) -> None:
+    def __init__(self, directory: str, with_modules: bool, withholds: bool = True, paths: list[str] | None = None) -> None:
         self.files: dict[str, dict[str, Any]] = {}
         self._withholds = withholds
-        self._lacks_modules, self._with_modules = False, with_modules
+        self._lacks_modules = False
         self._root = os.path.realpath(directory)
         self._entries = self._bytes = 0
         if not os.path.isfile(os.path.join(self._root, "skep.yaml")):
             raise skep.Invalid(f"{os.path.join(directory, 'skep.yaml')}: no such file")
-        self._contexts = [ignore.DockerRules(self._root, *pair) for pair in manifest.only_dockerfiles(self._root)]
+        builds = manifest.builds(self._root)
+        contexts = [ignore.DockerRules(self._root, *pair) for pair in builds.dockerfiles]
+        self._contexts = [] if builds.has_code else contexts
+        first = ["skep.yaml"]  # These suffice for a plan, together with READ_IF_IGNORED.
+        for dockerfile, context in builds.dockerfiles:
+            first += [dockerfile.removeprefix("./"), dockerfile.removeprefix("./") + ".dockerignore", posixpath.join(context, ".dockerignore")]
+        self.paths = paths if builds.context_suffices and self._are_plain(first) else None
+        self._reads = [""] if self.paths is None else first + self.paths
+        self._with_modules = with_modules or self.paths is not None
         self._originals: dict[str, int | str] = {}  # the permissions and link targets that the archive does not keep
         data = io.BytesIO()
         with tarfile.open(fileobj=data, mode="w", format=tarfile.GNU_FORMAT, encoding="utf-8", errors="strict") as self._tar:
-            self._walk("", ignore.parse(ignore.ALWAYS))
+            self._walk("", ignore.parse(ignore.ALWAYS) + [rule for each in contexts for rule in each.restored])
         head = {"without_modules": self._lacks_modules, "above": _roots_above(self._root), "originals": self._originals}
-        self.data = json.dumps(head).encode() + b"\n" + data.getvalue()
+        # An older builder refuses a list, and builds nothing from a part.
+        line = head if self.paths is None else [head | {"paths": self.paths}]
+        self.data = json.dumps(line).encode() + b"\n" + data.getvalue()
+
+    def _are_plain(self, names: list[str]) -> bool:
+        """Whether a builder can plan without the targets of links, and each name is a pattern for itself."""
+        paths = [os.path.join(self._root, *name.split("/")) for name in names]
+        return all(os.path.realpath(path) == path for path in paths) and not any("[" in name for name in names)
+
+    def _is_unused(self, path: str, mode: int) -> bool:
+        """Docker leaves sockets out too."""
+        if not self._contexts:
+            return False
+        is_read = any(ignore.reaches(pattern, path, stat.S_ISDIR(mode) or stat.S_ISLNK(mode)) for pattern in self._reads)
+        return not is_read or stat.S_ISSOCK(mode) or all(each.excludes(path, stat.S_ISDIR(mode)) for each in self._contexts)
 
     def pieces(self, variables: list[str], needed: set[str]) -> Iterator[bytes]:
         """The whole input, with those large files that a builder has asked for."""
@@ -133,8 +157,7 @@ class Archive:
             status = _status(os.path.join(self._root, path))
             rule = ignore.decides(rules, path, stat.S_ISDIR(status.st_mode))
             is_file = stat.S_ISREG(status.st_mode) or (stat.S_ISLNK(status.st_mode) and name == ignore.FILE)
-            is_unused = self._contexts and all(each.excludes(path, stat.S_ISDIR(status.st_mode)) for each in self._contexts)
-            if ((rule is None or rule.includes) and not is_unused) or (is_file and _is_read_by_deploy(name)):
+            if ((rule is None or rule.includes) and not self._is_unused(path, status.st_mode)) or (is_file and _is_read_by_deploy(name)):
                 is_emptied = name == "node_modules" and not self._with_modules
                 self._lacks_modules = self._lacks_modules or is_emptied
                 self._add(path, os.stat_result((stat.S_IFDIR, *status[1:])) if is_emptied and not is_file else status)

@@ -133,13 +133,17 @@ def run(args: Arguments) -> int:
     words, variables, needed = _words(args), _variables(args), set[str]()
     directory, with_modules, withholds = args.word(0, "."), False, True
     project_path.check(directory)
-    source = archive.Archive(directory, with_modules, withholds)
+    source = archive.Archive(directory, with_modules, withholds, paths=[])
     client = api.client()
     builder = api.plain_name(f"{manifest.namespace(directory, args.namespace, args.text('function'))}/skep.deploy")
     runs = 0  # since the last run that stored a layer of files
     while runs < _RUNS_MAX:
         runs += 1
         code, result = _run_once(client, builder, words, source.pieces(variables, needed))
+        if code == _USAGE and source.paths is not None and "reads_paths" not in result:
+            console.warn("skep: the builder is of an older release; sending the whole directory")
+            source = archive.Archive(directory, with_modules, withholds)
+            continue
         if code == _USAGE and (source.files or variables) and "reads_preamble" not in result:
             console.warn("skep: the builder is of an older release; trying its format")
             if args.has("build-env"):
@@ -151,9 +155,10 @@ def run(args: Arguments) -> int:
         if "rerun_in" not in result or code == 130:
             return code
         builder = result["rerun_in"]
-        if result.get("needs_modules") or result.get("needs_one_archive") or result.get("files"):
+        if any(result.get(key) for key in ("needs_modules", "needs_one_archive", "needs_paths", "files")):
             with_modules, withholds = with_modules or "needs_modules" in result, withholds and "needs_one_archive" not in result
-            source = archive.Archive(directory, with_modules, withholds)
+            paths = None if source.paths is None else source.paths + result.get("needs_paths", [])
+            source = archive.Archive(directory, with_modules, withholds, paths)
         if stored := needed.intersection(result.get("drops_files", ())):
             needed -= stored
             runs = 0

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fnmatch
 import json
 import pathlib
 import posixpath
@@ -75,12 +76,23 @@ def decides(rules: list[Rule], path: str, is_directory: bool) -> Rule | None:
     return None
 
 
+def _names_default(pattern: str) -> bool:
+    return any(re.fullmatch(_part(pattern.encode()), name.rstrip(b"/")) for name in ALWAYS.split())
+
+
+def reaches(pattern: str, path: str, may_lead_on: bool) -> bool:
+    """Whether the path is a match of a builder's pattern, is below one, or may lead to one."""
+    parts, names = pattern.split("/") if pattern else [], path.split("/")
+    return (may_lead_on or len(names) >= len(parts)) and all(map(fnmatch.fnmatchcase, names, parts))
+
+
 class DockerRules:
     """The rules of a Dockerfile's .dockerignore, translated as in cli/deploy/build_context.c."""
 
     def __init__(self, directory: str, dockerfile: str, context: str = "") -> None:
         self._rules: list[Rule] = []
         self._parents: list[Rule] = []  # the directories below which a path may be included again
+        self.restored: list[Rule] = []  # These override Skep's defaults.
         name = next((name for name in (f"{dockerfile}.dockerignore", posixpath.join(context, ".dockerignore")) if pathlib.Path(directory, name).is_file()), "")
         data = pathlib.Path(directory, name).read_bytes() if name else b""
         text = data.decode(json.detect_encoding(data), "replace")
@@ -97,6 +109,9 @@ class DockerRules:
         path = re.sub(r"/(?=\*\*[^/])", "/**/", f"/{pattern}")
         self._rules += parse(f"{sign}{path}\n{sign}{path}/**".encode())
         self._parents += parse("\n".join(path[:slash.end()] for slash in re.finditer("/", path) if sign).encode())
+        for part in re.finditer("[^/]+", path):
+            if sign and part[0].strip("*") and _names_default(part[0]):
+                self.restored += parse(f"!{path[:part.end()]}".encode())
 
     def excludes(self, path: str, is_directory: bool) -> bool:
         rule = decides(self._rules, path, is_directory)

@@ -10,6 +10,7 @@ import pathlib
 import posixpath
 import re
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from .. import _client as skep
 
@@ -48,16 +49,23 @@ def _read(directory: str) -> list[tuple[list[str], str]]:
     return list(_scalars(re.sub(r"\r\n?", "\n", text) + "\n"))
 
 
-def only_dockerfiles(directory: str) -> set[tuple[str, str]]:
-    """The Dockerfiles of all functions, with their contexts.
+class Builds(NamedTuple):
+    """What the functions do with the directory, as cli/deploy/build_context.c decides."""
 
-    Empty if a function also gets the directory as its code, as cli/deploy/build_context.c decides.
-    """
+    dockerfiles: set[tuple[str, str]]  # with their contexts
+    has_code: bool  # A function gets the directory as its code.
+    context_suffices: bool  # A builder reads only what the Dockerfiles name.
+
+
+def builds(directory: str) -> Builds:
     scalars, images, contexts = _read(directory), {}, {}
+    has_code = reads_more = False
     for above, word in scalars:
         function, keys = (above[1], above[2:]) if above[:1] == ["functions"] and above[1:] else ("", above)
         if keys in (["handler"], ["packages", "npm"]) or (keys == ["packages", "models"] and word.startswith("./")):
-            return set()
+            has_code = True
+        if keys == ["code"] or (keys, word) in ((["packages"], "python"), (["packages"], "conda"), (["build"], "steps")):
+            reads_more = True
         if keys == ["image"]:
             images[function] = word
         if keys == ["build", "context"]:
@@ -65,7 +73,9 @@ def only_dockerfiles(directory: str) -> set[tuple[str, str]]:
             contexts[function] = "" if path == "." else path
     names = [word for above, word in scalars if above == ["functions"]] or [""]
     used = {(images.get(name, images.get("", "")), contexts.get(name, contexts.get("", ""))) for name in names}
-    return used if all(image.startswith("./") for image, _ in used) else set()
+    dockerfiles = {pair for pair in used if pair[0].startswith("./")}
+    has_code = has_code or dockerfiles != used
+    return Builds(dockerfiles, has_code, context_suffices=not has_code and not reads_more)
 
 
 def namespace(directory: str, given: str | None, function: str | None) -> str:

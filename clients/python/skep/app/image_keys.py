@@ -291,10 +291,12 @@ class Built:
         if ignore is None:
             ignore = dockerfile_context.default_ignore(context, dockerfile)
         prefix = f"_skep_files/context-{digest(instructions, list(more_files))}"
-        rewritten = dockerfile_context.Rewritten(instructions, prefix)
+        rewritten = dockerfile_context.Rewritten(instructions, prefix, step.options.get("args", {}))
         files = rewritten.files(context, ignore)
         files.update({name.lstrip("/"): path for name, path in more_files.items()})
-        return rewritten.text.replace(prefix, self.deploy.put(files, prefix))
+        folder = self.deploy.put(files, prefix)
+        local_files.restore_names(files, self.deploy.stage / folder)
+        return rewritten.text.replace(prefix, folder)
 
     def _on_instructions(self, step: Step) -> None:
         if step.options["force_build"]:

@@ -21,6 +21,7 @@ NEVER = frozenset(
     ".git .hg .svn .venv __pycache__ .pytest_cache .mypy_cache .ruff_cache .tox .nox .DS_Store "
     ".skepignore".split()
 )
+RULES_FILE = ".skepignore"
 LOCKS_SUFFIX = ".skep-locks"
 Files = dict[str, str]  # the local file for each relative path
 _LINK_BYTES_MIN = 1 << 20
@@ -74,6 +75,20 @@ class FilePatternMatcher:
     def _has_exceptions(self) -> bool:
         return not all(matches for matches, _ in self._loaded())
 
+    def _names_exception(self, path: PurePath) -> bool:
+        """Whether an exception names the path itself, as !.git and !.git/HEAD name .git."""
+        return any(
+            part.strip("*")
+            and fnmatch.fnmatchcase(path.name, part)
+            and _matches(pattern[: at + 1], path.parts)
+            for matches, pattern in self._loaded()
+            if not matches
+            for at, part in enumerate(pattern)
+        )
+
+    def _may_match_below(self, directory: PurePath) -> bool:
+        return any(_may_reach(pattern, directory.parts) for _, pattern in self._loaded())
+
     def __call__(self, path: PurePath) -> bool:
         for matches, pattern in reversed(self._loaded()):
             if pattern and _matches(pattern, path.parts):
@@ -84,8 +99,19 @@ class FilePatternMatcher:
         return lambda path: not self(path)
 
 
-def walk(folder: str, ignore: Ignore) -> Files:
-    """Follows links, except into a directory that contains the link."""
+def _may_reach(pattern: list[str], parts: tuple[str, ...]) -> bool:
+    """Whether the pattern matches the directory, or may match something below it."""
+    if any(part.startswith("**") for part in pattern):
+        return True
+    return _matches(pattern[: len(parts)], parts)
+
+
+def walk(folder: str, ignore: Ignore, sources: FilePatternMatcher | None = None) -> Files:
+    """Follows links, except into a directory that contains the link.
+
+    With the `sources` of a Dockerfile, only those are listed, and an exception in `ignore` can
+    include a name of NEVER.
+    """
     skips: Callable[[Path], bool]
     if callable(ignore):
         skips = ignore
@@ -94,10 +120,18 @@ def walk(folder: str, ignore: Ignore) -> Files:
     # An exception or a function may keep a file below a directory that it leaves out.
     prunes = isinstance(skips, FilePatternMatcher) and not skips._has_exceptions()
 
+    def is_wanted(path: Path, is_directory: bool) -> bool:
+        if sources is None:
+            return path.name not in NEVER
+        is_restored = isinstance(skips, FilePatternMatcher) and skips._names_exception(path)
+        if path.name == RULES_FILE or (path.name in NEVER and not is_restored):
+            return False
+        return sources._may_match_below(path) if is_directory else sources(path)
+
     def below(relative: Path, above: tuple[str, ...]) -> Iterator[tuple[str, str]]:
         for entry in sorted(os.scandir(os.path.join(folder, relative)), key=lambda each: each.name):
             path = relative / entry.name
-            if entry.name in NEVER or entry.name.endswith(LOCKS_SUFFIX):
+            if not is_wanted(path, entry.is_dir()) or entry.name.endswith(LOCKS_SUFFIX):
                 continue
             if entry.is_file() and not skips(path):
                 yield path.as_posix(), entry.path
@@ -107,6 +141,13 @@ def walk(folder: str, ignore: Ignore) -> Files:
                     yield from below(path, (*above, real))
 
     return dict(below(Path(), (os.path.realpath(folder),)))
+
+
+def restore_names(files: Files, folder: Path) -> None:
+    """Lets the deploy keep the names of NEVER among the files in that directory."""
+    names = NEVER.intersection(name for path in files for name in path.split("/"))
+    if names:
+        (folder / RULES_FILE).write_text("".join(f"!{name}\n" for name in sorted(names)))
 
 
 def import_name(module: str) -> str:
