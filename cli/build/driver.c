@@ -19,8 +19,9 @@
 
 #include <string.h>
 
-#define BIND_SOURCE "/source"   /* in the image that has the files of a bind mount */
-enum { ENTRY_BYTES = 8 << 10 }; /* about what a file takes beside its content */
+#define BIND_SOURCE "/source"      /* in the image that has the files of a bind mount */
+enum { ENTRY_BYTES = 8 << 10 };    /* about what a file takes beside its content */
+enum { STEP_DIGEST_VERSION = 21 }; /* of an agent */
 
 /* Here, a NULL image is an image without files. */
 struct built_stage {
@@ -38,6 +39,7 @@ struct driver {
 
 static struct status stage_build(struct driver *r, const struct stage *stage,
                                  struct image_spec *config, const struct image_spec **out);
+static struct status content_find(struct driver *r, struct step_layer *l);
 
 static const char *text_or(const char *text, const char *otherwise)
 {
@@ -87,7 +89,8 @@ static struct status bind_add(struct driver *r, struct step_layer *l, const stru
     }
     TRY(stage != NULL ? stage_build(r, stage, NULL, &image) : status_ok());
     mount.image = step_image_pin(r->planning->arena, image);
-    return mount_add(r, l, mount);
+    TRY(mount_add(r, l, mount));
+    return m->source.stage != NULL && image != NULL ? content_find(r, l) : status_ok();
 }
 
 static struct status cache_add(struct driver *r, struct step_layer *l, const struct step_mount *m)
@@ -240,6 +243,10 @@ static struct status layer_resolve(struct driver *r, struct step_layer *l,
     if (last->kind == STEP_RUN) {
         return command_resolve(r, l, last);
     }
+    if (last->kind == STEP_DIGEST) {
+        l->needs.disk_bytes = 0;
+        return status_ok();
+    }
     if (last->source.stage != NULL) {
         const struct step_mount all = {.target = STEP_SOURCE_FOLDER,
                                        .source.stage = last->source.stage};
@@ -276,7 +283,7 @@ static struct status cached_find(const struct driver *r, const struct digest *ke
                : s;
 }
 
-/* ---- Layers and stages ---- */
+/* ---- Running a layer ---- */
 
 static void layer_tell(const struct driver *r, const struct step_layer *l, struct digest key,
                        bool cached)
@@ -305,6 +312,69 @@ static struct status layer_run(const struct driver *r, struct step_layer *l,
             : status_fail(r->planning->msg, STATUS_FAILED, "cannot upload the packages");
     return step_blame(r, &l->steps[result->step], s);
 }
+
+/* ---- Answers ---- */
+
+/* NULL if the cache has no output for the key. */
+static const char *answer_find(const struct driver *r, const struct digest *key)
+{
+    const struct image_spec *known;
+    if (!status_is_ok(cached_find(r, key, &known)) || known->env_count != 1 ||
+        strncmp(known->env->text, STEP_ANSWER, strlen(STEP_ANSWER)) != 0) {
+        return NULL;
+    }
+    return known->env->text + strlen(STEP_ANSWER);
+}
+
+static struct status answer_get(const struct driver *r, struct step_layer *l,
+                                struct step_result *result, const char **output)
+{
+    result->asks = true;
+    const struct status s = layer_run(r, l, result);
+    const char *text = result->output.size > 0 ? (const char *)result->output.data : "";
+    *output = mem_must(arena_text(r->planning->arena, text, result->output.size));
+    buffer_close(&result->output);
+    return s;
+}
+
+/* Gets the digest of what the layer reads from its newest mount, which a sandbox computes once for
+ * each image. Without a digest, the layer's key has the whole image instead. */
+static struct status content_find(struct driver *r, struct step_layer *l)
+{
+    static const char *const whole_mount[] = {STEP_SOURCE_FOLDER};
+    const size_t at = l->mounts_count - 1;
+    const struct step *reader = &l->steps[l->count - 1];
+    struct step step = {.kind = STEP_DIGEST, .where = reader->where, .text = reader->text};
+    step.source = reader->source;
+    if (reader->kind == STEP_RUN) {
+        step.source = (struct step_source){.paths = {whole_mount, 1}};
+    }
+    struct step_layer *asking = list_new(r, 1, sizeof *asking);
+    *asking = (struct step_layer){.steps = &step, .count = 1, .mounts_count = 1};
+    asking->mounts[0] = l->mounts[at];
+    asking->mounts[0].target = STEP_SOURCE_FOLDER;
+    asking->mounts[0].write = false;
+    TRY(layer_resolve(r, asking, NULL));
+    const struct digest key = step_layer_key(asking);
+    l->contents[at] = answer_find(r, &key);
+    if (l->contents[at] != NULL || r->deployment->cli->options.plan != 0 ||
+        deployment_an_agent_is_older(r->deployment, STEP_DIGEST_VERSION)) {
+        return status_ok();
+    }
+    char line[IMAGE_STEP_BYTES_MAX + 1];
+    const struct step label = {.where = reader->where, .text = "the digest of its sources"};
+    step_layer_line(&(struct step_layer){.steps = &label, .count = 1}, line);
+    struct step_result result = {.save = {.key = &key, .step = line}};
+    TRY(answer_get(r, asking, &result, &l->contents[at]));
+    if (strlen(l->contents[at]) != 2 * DIGEST_BYTES) {
+        return step_blame(r, reader,
+                          status_fail(r->planning->msg, STATUS_FAILED,
+                                      "the sandbox gave no digest of the sources"));
+    }
+    return status_ok();
+}
+
+/* ---- Layers and stages ---- */
 
 /* In a builder, does not return if the deploy must run again first. A forced step must not run
  * before the deploy moves to a builder with a disk, where it would run once more. */
@@ -446,24 +516,12 @@ struct status driver_ask(struct step_planning *p, const struct image_spec *image
     TRY(layer_resolve(&r, &layer, image));
     layer.files.digest.v[0] = 1; /* The same command as a step has another key. */
     const struct digest key = step_layer_key(&layer);
-    const struct image_spec *known;
-    if (step->offline && status_is_ok(cached_find(&r, &key, &known)) && known->env_count == 1 &&
-        strncmp(known->env->text, STEP_ANSWER, strlen(STEP_ANSWER)) == 0) {
-        *output = known->env->text + strlen(STEP_ANSWER);
-        if (code != NULL) {
-            *code = 0;
-        }
-        return status_ok();
-    }
-    struct step_result result = {
-        .save.key = step->offline ? &key : NULL, .asks = true, .may_fail = code != NULL};
-    const struct status s = layer_run(&r, &layer, &result);
-    const char *text = result.output.size > 0 ? (const char *)result.output.data : "";
-    *output = mem_must(arena_text(p->arena, text, result.output.size));
+    struct step_result result = {.save.key = step->offline ? &key : NULL, .may_fail = code != NULL};
+    *output = step->offline ? answer_find(&r, &key) : NULL;
+    const struct status s = *output != NULL ? status_ok() : answer_get(&r, &layer, &result, output);
     if (code != NULL) {
         *code = result.code;
     }
-    buffer_close(&result.output);
     return s;
 }
 

@@ -119,11 +119,11 @@ static void step_add(struct digester *d, const struct step *s)
     }
 }
 
-static void mount_add(struct digester *d, const struct hold_mount *m)
+static void mount_add(struct digester *d, const struct hold_mount *m, const char *content)
 {
     number_add(d, m->kind);
     text_add(d, m->target);
-    text_add(d, m->image);
+    text_add(d, content != NULL ? content : m->image);
     text_add(d, m->source);
     number_add(d, m->write);
     number_add(d, m->mode);
@@ -144,7 +144,7 @@ struct digest step_layer_key(const struct step_layer *l)
     }
     number_add(&d, l->mounts_count);
     for (size_t i = 0; i < l->mounts_count; i++) {
-        mount_add(&d, &l->mounts[i]);
+        mount_add(&d, &l->mounts[i], l->contents[i]);
     }
     for (size_t i = 0; i < l->needs.secrets_count; i++) {
         if (l->needs.secrets[i].variables) {

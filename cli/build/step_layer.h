@@ -16,6 +16,8 @@ struct step_layer {
     size_t following;         /* further steps of the stage */
     const char *parent;       /* a pin, or empty */
     struct hold_mount mounts[HOLD_MOUNTS_MAX];
+    /* For each mount, NULL or the digest of the files that the step reads from the mount's image */
+    const char *contents[HOLD_MOUNTS_MAX];
     size_t mounts_count;
     struct step_files files;    /* of the last step */
     struct function_spec needs; /* common/manifest/step_needs.h */

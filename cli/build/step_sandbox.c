@@ -94,6 +94,13 @@ static struct exec_message request_make(const struct step_sandbox *b, const stru
         m.cwd = s->workdir != NULL && s->workdir[0] != '\0' ? s->workdir : "/";
         return m;
     }
+    if (s->kind == STEP_DIGEST) { /* Without a stage, the source is the mount, or its one file. */
+        m.op = "digest";
+        m.from = s->source.stage != NULL ? STEP_SOURCE_FOLDER : "/";
+        m.arg = s->source.paths;
+        m.exclude = s->source.excludes;
+        return m;
+    }
     m.op = s->kind == STEP_COPY ? "copy" : "mkdir";
     m.path = s->target;
     m.has_mode = s->has_mode;
@@ -114,7 +121,10 @@ static void output_read(struct step_sandbox *b, const uint8_t *text, size_t size
         "namespace's setting for egress";
     static const char sudo[] = "; Skep refuses sudo, so put USER root before this step, and "
                                "switch back after it";
-    static const struct pair signs[] = {{.key = "o space left on device", .value = disk_advice},
+    static const char history[] =
+        "; Skep leaves .git out, unless .dockerignore or .skepignore has the line !.git";
+    static const struct pair signs[] = {{.key = "not a git repository", .value = history},
+                                        {.key = "o space left on device", .value = disk_advice},
                                         {.key = "enough free space", .value = disk_advice},
                                         {.key = REMEDY_SUDO_SIGN_PRIVILEGES, .value = sudo},
                                         {.key = REMEDY_SUDO_SIGN_USER, .value = sudo},
@@ -252,7 +262,7 @@ static struct status answer_save(const struct step_sandbox *b)
     }
     memcpy(text + strlen(text), r->output.data, r->output.size);
     struct image_spec config = {.env = &(struct text){.text = text}, .env_count = 1};
-    struct sandbox_save save = {.key = r->save.key, .config = &config};
+    struct sandbox_save save = {.key = r->save.key, .step = r->save.step, .config = &config};
     return sandbox_save_run(&b->hold.sandbox, b->hold.client, &save, b->planning->msg);
 }
 

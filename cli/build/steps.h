@@ -47,7 +47,8 @@ struct step_mount {
     uint32_t uid, gid, mode;   /* of a cache or a secret; mode 0 means 0755 or 0400 */
 };
 
-enum step_kind { STEP_RUN, STEP_COPY, STEP_DIRECTORY };
+/* Only the driver makes a STEP_DIGEST, which prints the digest of what its source selects. */
+enum step_kind { STEP_RUN, STEP_COPY, STEP_DIRECTORY, STEP_DIGEST };
 
 struct step {
     enum step_kind kind;

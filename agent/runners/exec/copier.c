@@ -1,5 +1,6 @@
 #include "agent/runners/exec/copier.h"
 
+#include "agent/runners/exec/copy_digest.h"
 #include "agent/runners/exec/copy_target.h"
 #include "common/cleanup.h"
 #include "common/file.h"
@@ -22,15 +23,21 @@
 
 enum { PATH_BYTES = ROOT_PATH_BYTES_MAX + 1, MATCHES_MAX = 1 << 20 };
 
+/* The owner frees the items, whose texts are in an arena. */
+struct names {
+    const char **items;
+    size_t count, capacity;
+};
+
 struct copier {
     const struct exec_message *m;
     struct errmsg *msg;
     struct copy_target target;
-    int from; /* the root of the sources */
+    struct blake2b *hash; /* if it is set, it gets the files instead of the target */
+    int from;             /* the root of the sources */
     struct ignore excludes;
     struct arena arena;
-    const char **matches;
-    size_t matches_count, matches_capacity;
+    struct names matches;
     void *linked; /* a tsearch(3) tree of struct linked, for one source */
 };
 
@@ -136,6 +143,56 @@ static struct status first_name_find(struct copier *c, const char *path, struct 
     return status_of(found != NULL ? STATUS_OK : STATUS_NOMEM);
 }
 
+static int by_text(const void *a, const void *b)
+{
+    return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
+
+static struct status name_add(struct names *to, struct arena *arena, const char *name)
+{
+    const char *copy = arena_text(arena, name, strlen(name));
+    if (copy == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
+    const char **grown = mem_grow(to->items, to->count, &to->capacity, sizeof *grown);
+    if (grown == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
+    to->items = grown;
+    to->items[to->count++] = copy;
+    return status_ok();
+}
+
+/* Sorted, since the order of a directory depends on the layers that it is made of. */
+static struct status names_read(const struct copier *c, const char *source, struct arena *arena,
+                                struct names *out)
+{
+    DIR *directory = folders_list(c->from, source[0] != '\0' ? source : ".");
+    if (directory == NULL) {
+        return done(c, false, "read", source);
+    }
+    struct status s = status_ok();
+    for (const char *name; status_is_ok(s) && (name = name_next(directory)) != NULL;) {
+        s = name_add(out, arena, name);
+    }
+    if (status_is_ok(s)) {
+        s = done(c, errno == 0, "read", source);
+    }
+    (void)closedir(directory);
+    if (out->count > 0) {
+        qsort(out->items, out->count, sizeof *out->items, by_text);
+    }
+    return s;
+}
+
+static struct status file_put(struct copier *c, const char *path, const struct copy_file *f)
+{
+    if (c->hash != NULL) {
+        return done(c, copy_digest_add(c->hash, path, f), "read", path);
+    }
+    return done(c, copy_target_put(&c->target, path, f), "write", path);
+}
+
 static struct status contents_copy(struct copier *c, const char *source, const char *name);
 
 /* `source` has no links among its parents, and `name` is relative to the destination. Sockets and
@@ -156,33 +213,37 @@ static struct status entry_copy(struct copier *c, const char *source, const char
                                        : !S_ISREG(mode) || content >= 0;
     TRY(done(c, is_read, "read", source));
     TRY(S_ISREG(mode) && f.st.st_nlink > 1 ? first_name_find(c, path, &f) : status_ok());
-    TRY(done(c, copy_target_put(&c->target, path, &f), "write", path));
+    TRY(file_put(c, path, &f));
     return S_ISDIR(mode) ? contents_copy(c, source, name) : status_ok();
 }
 
-static struct status children_copy(struct copier *c, DIR *directory, const char *source,
-                                   const char *name)
+static struct status children_copy(struct copier *c, const struct names *children,
+                                   const char *source, const char *name)
 {
     char child_source[PATH_BYTES], child_name[PATH_BYTES];
-    for (const char *child; (child = name_next(directory)) != NULL;) {
+    for (size_t i = 0; i < children->count; i++) {
+        const char *child = children->items[i];
         TRY(join(c, source, child, child_source));
         TRY(join(c, name, child, child_name));
         if (!ignore_has(&c->excludes, child_name, true)) {
             TRY(entry_copy(c, child_source, child_name));
         }
     }
-    return done(c, errno == 0, "read", source);
+    return status_ok();
 }
 
-/* The target refuses a path of more than ROOT_DEPTH_MAX levels, which bounds the recursion. */
+/* Neither an image nor the target has more than ROOT_DEPTH_MAX levels, which bounds the
+ * recursion. */
 static struct status contents_copy(struct copier *c, const char *source, const char *name)
 {
-    DIR *directory = folders_list(c->from, source[0] != '\0' ? source : ".");
-    if (directory == NULL) {
-        return done(c, false, "read", source);
+    struct arena arena = {0};
+    struct names children = {0};
+    struct status s = names_read(c, source, &arena, &children);
+    if (status_is_ok(s)) {
+        s = children_copy(c, &children, source, name);
     }
-    const struct status s = children_copy(c, directory, source, name);
-    (void)closedir(directory);
+    mem_free(children.items);
+    arena_close(&arena);
     return s;
 }
 
@@ -196,10 +257,12 @@ static struct status match_copy(struct copier *c, const char *match)
     tdestroy(c->linked, mem_free); /* This source may replace the first names. */
     c->linked = NULL;
     if (S_ISDIR(st.st_mode)) {
-        TRY(destination_make(c));
+        /* A bind mount also shows the directory's own mode and owner. */
+        TRY(c->hash != NULL ? file_put(c, match, &(struct copy_file){.st = st, .link = ""})
+                            : destination_make(c));
         return contents_copy(c, real, "");
     }
-    const bool renames = c->matches_count == 1 && destination_is_name(c);
+    const bool renames = c->hash == NULL && c->matches.count == 1 && destination_is_name(c);
     return ignore_has(&c->excludes, basename(match), true)
                ? status_ok()
                : entry_copy(c, real, renames ? "" : basename(match));
@@ -210,17 +273,8 @@ static struct status match_copy(struct copier *c, const char *match)
 static struct status match_add(struct copier *c, const char *path)
 {
     errno = E2BIG;
-    TRY(done(c, c->matches_count < MATCHES_MAX, "copy", path));
-    const char *copy = arena_text(&c->arena, path, strlen(path));
-    const char **grown =
-        copy != NULL ? mem_grow(c->matches, c->matches_count, &c->matches_capacity, sizeof *grown)
-                     : NULL;
-    if (grown == NULL) {
-        return status_of(STATUS_NOMEM);
-    }
-    c->matches = grown;
-    c->matches[c->matches_count++] = copy;
-    return status_ok();
+    TRY(done(c, c->matches.count < MATCHES_MAX, "copy", path));
+    return name_add(&c->matches, &c->arena, path);
 }
 
 /* Adds what matches the rest of a pattern below the path. */
@@ -258,11 +312,6 @@ static struct status pattern_expand(struct copier *c, const char *path, const ch
     return s;
 }
 
-static int by_text(const void *a, const void *b)
-{
-    return strcmp(*(const char *const *)a, *(const char *const *)b);
-}
-
 /* As in a .dockerignore, a pattern without a slash also begins at the top. */
 static struct status exclude_add(struct copier *c, const char *pattern)
 {
@@ -284,15 +333,16 @@ static struct status sources_copy(struct copier *c)
     }
     for (size_t i = 0; i < c->m->arg.count; i++) {
         const char *pattern = c->m->arg.items[i];
-        const size_t first = c->matches_count;
+        const size_t first = c->matches.count;
         TRY(strpbrk(pattern, "*?[") != NULL ? pattern_expand(c, "/", pattern, 0)
                                             : match_add(c, pattern));
-        if (c->matches_count > first) {
-            qsort(c->matches + first, c->matches_count - first, sizeof *c->matches, by_text);
+        if (c->matches.count > first) {
+            qsort(c->matches.items + first, c->matches.count - first, sizeof *c->matches.items,
+                  by_text);
         }
     }
-    for (size_t i = 0; i < c->matches_count; i++) {
-        TRY(match_copy(c, c->matches[i]));
+    for (size_t i = 0; i < c->matches.count; i++) {
+        TRY(match_copy(c, c->matches.items[i]));
     }
     return status_ok();
 }
@@ -312,7 +362,26 @@ static struct status owner_find(struct copy_target *t, const char *user, struct 
 
 bool copier_serves(const struct exec_message *m)
 {
-    return m->op != NULL && (strcmp(m->op, "copy") == 0 || strcmp(m->op, "mkdir") == 0);
+    return m->op != NULL && (strcmp(m->op, "copy") == 0 || strcmp(m->op, "mkdir") == 0 ||
+                             strcmp(m->op, "digest") == 0);
+}
+
+static struct status copier_end(struct copier *c, struct status s)
+{
+    tdestroy(c->linked, mem_free);
+    mem_free(c->matches.items);
+    arena_close(&c->arena);
+    ignore_close(&c->excludes);
+    return s.code == STATUS_NOMEM ? status_fail(c->msg, s.code, "out of memory") : s;
+}
+
+struct status copier_digest(const struct exec_message *m, int output, struct errmsg *msg)
+{
+    struct blake2b hash;
+    blake2b_init(&hash);
+    struct copier c = {.m = m, .msg = msg, .hash = &hash};
+    TRY(copier_end(&c, sources_copy(&c)));
+    return done(&c, copy_digest_write(&hash, output), "write", "the digest");
 }
 
 struct status copier_run(const struct exec_message *m, int root, int input, struct errmsg *msg)
@@ -328,9 +397,5 @@ struct status copier_run(const struct exec_message *m, int root, int input, stru
                             : m->from[0] != '\0'        ? sources_copy(&c)
                                                         : stream_copy(&c, input);
     copy_target_finish(&c.target);
-    tdestroy(c.linked, mem_free);
-    mem_free(c.matches);
-    arena_close(&c.arena);
-    ignore_close(&c.excludes);
-    return s.code == STATUS_NOMEM ? status_fail(msg, s.code, "out of memory") : s;
+    return copier_end(&c, s);
 }

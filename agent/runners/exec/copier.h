@@ -1,5 +1,6 @@
-/* The requests copy and mkdir, which follow the rules of a Dockerfile's COPY and WORKDIR.
- * docs/internals/step-sandboxes.md lists those rules.
+/* The requests copy and mkdir, which follow the rules of a Dockerfile's COPY and WORKDIR, and the
+ * request digest, which reads what a copy would. docs/internals/step-sandboxes.md lists those
+ * rules.
  *
  * Thread: any, blocking; no shared state. The runner calls it in a child process. */
 #ifndef AGENT_RUNNERS_EXEC_COPIER_H
@@ -8,8 +9,10 @@
 #include "common/runner/exec_message.h"
 
 bool copier_serves(const struct exec_message *m);
-/* Writes below `root`. Without `from` in the request, a copy reads a stream of files from `input`
- * (common/runner/copy_stream.h). After a failure, the files so far remain. */
+/* Writes the digest of the request's sources to `output`. */
+NODISCARD struct status copier_digest(const struct exec_message *m, int output, struct errmsg *msg);
+/* For copy and mkdir. Writes below `root`. Without `from` in the request, a copy reads a stream of
+ * files from `input` (common/runner/copy_stream.h). After a failure, the files so far remain. */
 NODISCARD struct status copier_run(const struct exec_message *m, int root, int input,
                                    struct errmsg *msg);
 

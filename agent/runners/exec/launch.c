@@ -103,7 +103,9 @@ static _Noreturn void child_copy(const struct exec_message *m)
     closefrom(LAUNCH_FDS);
     (void)umask(022);
     const int root = open("/", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (status_is_ok(copier_run(m, root, STDIN_FILENO, &msg))) {
+    const struct status s = strcmp(m->op, "digest") == 0 ? copier_digest(m, STDOUT_FILENO, &msg)
+                                                         : copier_run(m, root, STDIN_FILENO, &msg);
+    if (status_is_ok(s)) {
         _exit(EXIT_SUCCESS);
     }
     (void)dprintf(STDERR_FILENO, "%s\n", msg.text);

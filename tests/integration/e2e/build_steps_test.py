@@ -89,6 +89,35 @@ class Steps(StepCase):
         self.assertEqual(self.build(folder), [])
         self.assertNotEqual(self.shell("edit", "cat /stamp"), stamp)
 
+    def test_steps_that_read_a_stage_run_only_after_its_files_change(self) -> None:
+        steps = f"""COPY make /make
+                    RUN mkdir /out && cd /out && echo one >file && ln -s file link && . /make
+                    FROM tiny:1
+                    RUN --mount=from=0,source=/out,target=/in --mount=from=0,source=/out/file,target=/file cp -a /in /mounted
+                    FROM tiny:1
+                    COPY --from=0 --exclude=*.log /out /copied
+                    COPY --from=1 /mounted /mounted
+                    {STAMP}"""
+        folder, everything = self.app("content", steps, make="true"), [2, 3, 5, 7, 8, 9]
+        self.assertCountEqual(self.build(folder), everything)
+        revision = self.revision
+        for edit in "date >/elsewhere", "touch -d 2001-01-01 file .":
+            (folder / "make").write_text(edit)
+            self.assertEqual((self.build(folder), self.revision), ([2, 3], revision), edit)
+        self.assertEqual((self.build(folder, "--remote"), self.revision), ([], revision))
+        self.cluster.skep("setting", "set", "builder.nodes", "has=none")  # No step could get a sandbox.
+        try:
+            for args in [], ["--plan"]:
+                self.assertEqual((self.build(folder, *args), self.revision), ([], revision))
+        finally:
+            self.cluster.skep("setting", "set", "builder.nodes", "")
+        for edit in "echo two >file", "chmod 600 file", "chown 7 file", "ln -sf other link", "ln file second", "mkdir empty":
+            (folder / "make").write_text(edit)
+            self.assertCountEqual(self.build(folder, "--no-trial"), everything, edit)
+        self.assertEqual(self.shell("content", "ls -d /*ed/empty").split(), ["/copied/empty", "/mounted/empty"])
+        (folder / "make").write_text("touch a.log")
+        self.assertCountEqual(self.build(folder, "--no-trial"), [2, 3, 5, 8, 9])
+
     def test_a_steps_lock_file_is_resolved_once(self) -> None:
         def write(resolve: str) -> None:
             step = {"run": 'printf %s "$1" >/pins', "lock": "tools.lock", "resolve": resolve, "env": {"WORD": "own"}}
@@ -292,6 +321,31 @@ class Steps(StepCase):
         (folder / "last").write_text("2")
         self.assertEqual((self.build(folder, "--locked", laptop=self.mac), self.mirrors.requests), ([3], []))
         self.assertNotIn("sending large", self.said)
+
+
+class LargeNode(StepCase):
+    @classmethod
+    def prepare(cls) -> None:
+        super().prepare()
+        config = pathlib.Path(cls.cluster.data, "n1", "config.yaml")
+        config.write_text(re.sub(r"capacity: \{.*\}", "capacity: {cpu: 64, memory: 256Gi}", config.read_text()))
+        cls.cluster.kill("n1", signal.SIGTERM)
+        cls.cluster.restart("n1")
+        wait_for(lambda: cls.cluster.nodes()["n1"]["memory_bytes"] == 256 << 30, "the node has its new capacity")
+
+    def seen(self) -> tuple[set[int], int]:
+        """The numbers of CPUs that a step finds in several ways, and its memory in MiB."""
+        counts = "nproc; grep -c ^processor /proc/cpuinfo; grep -c '^cpu[0-9]' /proc/stat; echo $(($(sed s/.*-// /sys/devices/system/cpu/online) + 1))"
+        self.build(self.app("seen", f"RUN ({counts}; awk '/MemTotal/ {{print $2}}' /proc/meminfo) >/seen\n"), "--rebuild")
+        *cpus, kib = map(int, self.shell("seen", "cat /seen").split())
+        return set(cpus), kib >> 10
+
+    def test_a_step_sees_the_cpus_for_which_it_has_memory(self) -> None:
+        self.assertEqual(self.seen(), ({min(64, len(os.sched_getaffinity(0)))}, 64 * 512))
+        for key, value, mib in ("builder.memory", "768Mi", 768), ("builder.cpu", "1", 4096):
+            self.cluster.skep("setting", "set", key, value)
+            self.assertEqual(self.seen(), ({1}, mib), key)
+            self.cluster.skep("setting", "set", key, "")
 
 
 class Unencrypted(StepCase):

@@ -7,10 +7,12 @@
 
 #include <cmocka.h>
 
+#include "agent/runners/exec/blake2b.h"
 #include "agent/runners/exec/command_setup.h"
 #include "agent/runners/exec/copier.h"
 #include "common/cleanup.h"
 #include "common/file.h"
+#include "common/hex.h"
 #include "common/runner/copy_stream.h"
 #include "common/runner/step_sandbox.h"
 
@@ -192,6 +194,71 @@ static void a_command_has_its_lists_within_those_of_the_runner(void **state)
     owners_expect("grep 'HOME\\|ID' out", "HOME=/ ID=54321:7");
 }
 
+struct sources_digest {
+    char text[2 * BLAKE2B_BYTES + 1];
+};
+
+static struct sources_digest digest_after(const char *script)
+{
+    struct sources_digest d = {""};
+    char command[256];
+    (void)snprintf(command, sizeof command, "cd ../from; %s", script);
+    expect(command, "");
+    const struct exec_message m = {
+        .from = "from", .path = "", .arg = WORDS("app", "bin/u*"), .exclude = WORDS("*.log")};
+    AUTO_CLOSE int output = file_in_memory("digest", bytes_of("", 0));
+    assert_true(status_is_ok(copier_digest(&m, output, NULL)));
+    assert_int_equal(file_read_at(output, d.text, sizeof d.text, 0), 2 * BLAKE2B_BYTES);
+    return d;
+}
+
+static void a_digest_changes_with_each_selected_file(void **state)
+{
+    (void)state;
+    static const char *const changes[] = {
+        "echo two >bin/uv", "chmod 755 bin/uv",       "touch bin/u",           "ln -sf uv app/link",
+        "mkdir app/empty",  "mv app/sub/d app/sub/e", "mv app/sub/e app/e",    "chmod 750 app/sub",
+        "chmod 700 app",    "ln -f app/e app/.b.md",  "rm app/e; mkdir app/e", "rm app/a.md"};
+    struct sources_digest last = digest_after("true");
+    for (size_t i = 0; i < sizeof changes / sizeof changes[0]; i++) {
+        const struct sources_digest next = digest_after(changes[i]);
+        assert_string_not_equal(next.text, last.text);
+        last = next;
+    }
+    if (geteuid() == 0) {
+        assert_string_not_equal(digest_after("chown 9 app/sub/c.md").text, last.text);
+    }
+}
+
+static void a_digest_ignores_times_inodes_and_other_files(void **state)
+{
+    (void)state;
+    const struct sources_digest first = digest_after("true");
+    assert_string_equal(digest_after("touch -d @5 bin/uv app app/sub").text, first.text);
+    assert_string_equal(digest_after("touch app/a.log bin/other proc/q").text, first.text);
+    assert_string_equal(digest_after("mv app old; cp -a old app").text, first.text);
+}
+
+static void blake2b_agrees_with_coreutils_around_the_ends_of_blocks(void **state)
+{
+    (void)state;
+    static const size_t sizes[] = {0, 1, 127, 128, 129, 256, 1000};
+    for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
+        struct blake2b hash;
+        blake2b_init(&hash);
+        for (size_t left = sizes[i]; left > 0; left -= left < 7 ? left : 7) {
+            blake2b_add(&hash, "abcdef\n", left < 7 ? left : 7);
+        }
+        uint8_t digest[BLAKE2B_BYTES];
+        char text[2 * BLAKE2B_BYTES + 1], command[128];
+        blake2b_finish(&hash, digest);
+        hex_format(bytes_of(digest, sizeof digest), text);
+        (void)snprintf(command, sizeof command,
+                       "yes abcdef 2>&- | head -c %zu | b2sum -l 256 | cut -c -64", sizes[i]);
+        expect(command, text);
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, top_make, top_remove)
 
 int main(void)
@@ -203,6 +270,9 @@ int main(void)
         TEST(new_files_and_parents_get_the_given_owner),
         TEST(a_stream_has_directories_files_and_links),
         TEST(a_failure_names_its_path),
+        TEST(a_digest_changes_with_each_selected_file),
+        TEST(a_digest_ignores_times_inodes_and_other_files),
+        TEST(blake2b_agrees_with_coreutils_around_the_ends_of_blocks),
         TEST(a_command_has_its_lists_within_those_of_the_runner),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
