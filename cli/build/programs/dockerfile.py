@@ -33,6 +33,7 @@ FILE_BYTES_MAX = 1 << 20
 STAGES_MAX = 100
 STEPS_MAX = 1000
 VALUE_BYTES_MAX = 64 << 10
+VARIABLE_BYTES_MAX = (128 << 10) - 1  # Linux starts no program with a longer NAME=VALUE.
 LINKS_MAX = 40
 ID_MAX = 65535
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -306,7 +307,11 @@ class Stage:
         self.plan.declare(line, self.args, self.env)
 
     def do_env(self, line: Line) -> None:
-        self.env |= self.pairs(line)
+        pairs = self.pairs(line)
+        for name, value in pairs.items():
+            if len(f"{name}={value}".encode()) > VARIABLE_BYTES_MAX:
+                raise ValueError(f"{name[:64]} has more than {VARIABLE_BYTES_MAX} bytes; move the text into a file")
+        self.env |= pairs
 
     def do_label(self, line: Line) -> None:
         self.pairs(line)

@@ -12,6 +12,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/filter.h>
+#include <linux/loop.h>
 #include <linux/seccomp.h>
 #include <sched.h>
 #include <string.h>
@@ -86,6 +87,16 @@ static void the_kernels_version_does_not_count(void **state)
     assert_true(personality((unsigned long)before) >= 0);
 }
 
+/* Whether erofs mounts a file depends on the kernel's version and options, and on the disk. */
+static void without_a_loop_device_the_image_is_a_file(void **state)
+{
+    (void)state;
+    HARNESS_NEEDS_ROOT();
+    const struct errmsg why = reason_with((struct fault){SYS_ioctl, 1, LOOP_CTL_GET_FREE, ENOSPC});
+    assert_true(why.text[0] == '\0' ||
+                strstr(why.text, "(Block device required); run modprobe") != NULL);
+}
+
 static void a_failure_names_its_step_and_a_remedy(void **state)
 {
     (void)state;
@@ -117,6 +128,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_kernels_version_does_not_count),
+        cmocka_unit_test(without_a_loop_device_the_image_is_a_file),
         cmocka_unit_test(a_failure_names_its_step_and_a_remedy),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

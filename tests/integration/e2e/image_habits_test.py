@@ -89,6 +89,8 @@ class Habits(ClusterCase):
         self.assertEqual(self.cluster.skep("exec", "long", "--", "sh", "-c", "echo ${#LONG}", input=b"").stdout, b"%d\n" % most)
         refused = self.cluster.skep("deploy", self.project("long", f"ENV LONG={'x' * (most + 1)}", manifest), check=False)
         self.assertIn(b'"LONG" has 4097 bytes, at most 4096', refused.stderr)
+        refused = self.cluster.skep("deploy", self.project("long", f"ENV LONG={'x' * (128 << 10)}", manifest), check=False)
+        self.assertIn(b"Dockerfile:2: LONG has more than 131071 bytes", refused.stderr)
 
     def test_sudo_and_an_init_fail_with_the_cure(self) -> None:
         sudo = """echo 'sudo: The "no new privileges" flag is set, which prevents sudo from running as root.' >&2; exit 1"""
