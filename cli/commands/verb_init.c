@@ -56,10 +56,12 @@ static struct status file_create(int folder, const char *name, const char *text,
     return status_ok();
 }
 
-static struct status files_create(int folder, const char *name, struct errmsg *msg)
+/* chosen: the Dockerfile that the command names, or NULL. */
+static struct status files_create(int folder, const char *name, const char *chosen,
+                                  struct errmsg *msg)
 {
-    char text[512], python[64] = "";
-    const char *dockerfile = first_file(folder, dockerfiles);
+    char text[512 + NAME_MAX], python[64] = "";
+    const char *dockerfile = chosen != NULL ? chosen : first_file(folder, dockerfiles);
     const char *packages = first_file(folder, package_files);
     if (dockerfile != NULL) {
         (void)snprintf(
@@ -105,7 +107,8 @@ static struct status compose_tell(int folder, const char *path, struct errmsg *m
     return status_ok();
 }
 
-static struct status folder_init(const char *path, const char *given, struct errmsg *msg)
+static struct status folder_init(const char *path, const char *given, const char *dockerfile,
+                                 struct errmsg *msg)
 {
     struct name name;
     TRY(given != NULL ? qname_parse("--name", given, strlen(given), &name, msg) : status_ok());
@@ -117,18 +120,25 @@ static struct status folder_init(const char *path, const char *given, struct err
     if (folder < 0) {
         return file_error(msg, "open", path);
     }
-    TRY(compose_tell(folder, path, msg));
+    if (dockerfile == NULL) {
+        TRY(compose_tell(folder, path, msg));
+    }
     if (given == NULL) {
         name_derive(path, &name);
     }
-    return files_create(folder, name.text, msg);
+    return files_create(folder, name.text, dockerfile, msg);
 }
 
 int verb_init(struct cli *cli)
 {
     struct errmsg msg = {.text = ""};
     const char *path = cli->argc > 0 ? cli->args[0] : ".";
-    const struct status s = folder_init(path, cli->options.name, &msg);
+    char folder[PATH_MAX];
+    const char *dockerfile = project_path_dockerfile(path, folder);
+    if (dockerfile != NULL) {
+        path = folder;
+    }
+    const struct status s = folder_init(path, cli->options.name, dockerfile, &msg);
     if (!status_is_ok(s)) {
         return cli_fail(s, msg.text);
     }

@@ -55,17 +55,34 @@ static bool lists_services(const char *path)
     return size > 0 && memmem(head, (size_t)size + 1, key, strlen(key)) != NULL;
 }
 
-struct status project_path_check_file(const char *path, struct errmsg *msg)
+/* Returns the file's name; NULL: the path names a directory, or nothing. */
+static const char *file_split(const char *path, char folder[PATH_MAX])
 {
     struct stat st;
     if (stat(path, &st) != 0 || S_ISDIR(st.st_mode)) {
-        return status_ok();
+        return NULL;
     }
     const char *slash = strrchr(path, '/');
-    const char *name = slash != NULL ? slash + 1 : path;
-    char folder[PATH_MAX] = ".";
-    if (slash != NULL) {
-        (void)snprintf(folder, sizeof folder, "%.*s", (int)(slash - path) + (slash == path), path);
+    if (slash == NULL) {
+        (void)snprintf(folder, PATH_MAX, ".");
+        return path;
+    }
+    (void)snprintf(folder, PATH_MAX, "%.*s", slash == path ? 1 : (int)(slash - path), path);
+    return slash + 1;
+}
+
+const char *project_path_dockerfile(const char *path, char folder[PATH_MAX])
+{
+    const char *name = file_split(path, folder);
+    return name != NULL && matches(DOCKERFILE_NAMES, name) ? name : NULL;
+}
+
+struct status project_path_check_file(const char *path, struct errmsg *msg)
+{
+    char folder[PATH_MAX];
+    const char *name = file_split(path, folder);
+    if (name == NULL) {
+        return status_ok();
     }
     if (matches(COMPOSE_NAMES, name) || (matches("*.y?(a)ml", name) && lists_services(path))) {
         return status_fail(msg, STATUS_INVALID, "%.200s: " COMPOSE_ADVICE, path);
@@ -86,7 +103,7 @@ struct status project_path_check_file(const char *path, struct errmsg *msg)
         return status_fail(msg, STATUS_INVALID,
                            "%.100s needs a " MANIFEST_FILE " with image: ./%.100s; run skep init "
                            "%.100s, and then skep deploy %.100s",
-                           path, name, folder, folder);
+                           path, name, path, folder);
     }
     return status_fail(msg, STATUS_INVALID,
                        "%.200s is neither a directory nor a Python file; a manifest must be "

@@ -15,6 +15,9 @@
     "skep init and skep deploy in the directory of its Dockerfile. Databases and queue workers "   \
     "run outside Skep; see docs/guides/images.md#databases-and-queue-workers"
 
+/* If the path names a file such as Dockerfile or api.Dockerfile, returns that name, and writes the
+ * file's directory. Otherwise NULL. */
+const char *project_path_dockerfile(const char *path, char folder[PATH_MAX]);
 /* Whether the directory has a Compose file. out gets its name. */
 bool project_path_find_compose(const char *folder, char out[NAME_MAX + 1]);
 

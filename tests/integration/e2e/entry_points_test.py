@@ -119,6 +119,11 @@ class EntryPoints(ClusterCase):
             self.assertIn(advice, self.laptop.skep(command, self.top / "other" / path, code=USAGE).stderr.decode())
         self.assertFalse((self.top / "other/votes/skep.yaml").exists())
 
+    def test_init_takes_a_dockerfile_of_another_name(self) -> None:
+        write_files(self.top / "named", {"Dockerfile.prod": "", "compose.yaml": ""})
+        self.cluster.skep("init", self.top / "named/Dockerfile.prod")
+        self.assertIn("image: ./Dockerfile.prod\n", (self.top / "named/skep.yaml").read_text())
+
 
 if __name__ == "__main__":
     unittest.main()
