@@ -95,7 +95,7 @@ static void refuses_malformed_packets(void **state)
     expect_refused(bytes_of(p.data, p.size - 1), "packet says 3 data bytes and has 2");
     expect_refused(bytes_of(p.data, p.size + 1), "packet says 3 data bytes and has 4");
     expect_refused(make(0, RUNNER_FLAG_FIRST, 1, NULL, 0), "packet has unknown type 0");
-    expect_refused(make(18, RUNNER_FLAG_FIRST, 1, NULL, 0), "packet has unknown type 18");
+    expect_refused(make(19, RUNNER_FLAG_FIRST, 1, NULL, 0), "packet has unknown type 19");
     expect_refused(make(RUNNER_STOP, 64, 1, NULL, 0), "packet has unknown flags 0x40");
     expect_refused(make(RUNNER_INVOKE, RUNNER_FLAG_NAMED, 1, packet, 16),
                    "packet of type 2 has no name");
