@@ -67,6 +67,7 @@ static void instance_as_released(struct instance_report *report)
     report->probe = 0;
     report->holder = (struct id128){0};
     report->background = false;
+    report->listeners = bytes_of(NULL, 0);
 }
 
 static void message_is(enum message_type type, const char *hex)
