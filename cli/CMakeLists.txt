@@ -298,6 +298,7 @@ skep_library(skep_cli
     remote/this_machine.c
     remote/up.c
     remote/up_address.c
+    remote/up_names.c
     remote/up_plan.c
     remote/up_removal.c
     remote/up_restore.c

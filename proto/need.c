@@ -19,6 +19,7 @@ enum { NAMESPACES_SINCE = 5, INTERNET_SINCE = 9, LOGIN_URL_SINCE = 15 };
 enum { DEFAULT_EGRESS_SINCE = 20, BATCH_AT_URL_SINCE = 20 };
 enum { EXERCISE_OUTCOME_SINCE = 20, EXERCISE_CHANGE_LAST_OF_7 = 7 };
 enum { ENTRY_POINT_JOB_SINCE = 21 };
+enum { GATEWAY_NAMES_SINCE = 21 };
 enum { SIZES_BY_GPUS_SINCE = 21, SIZES_OMITTED_ALL_OF_20 = (1 << 10) - 1 };
 
 /* The versions of the settings that do harm if a leader of an earlier build ignores them. */
@@ -184,6 +185,9 @@ static void need_setting(const struct command_setting *m, struct need *n)
         note(n, since, name);                                                                      \
     }
     SINCE_SETTINGS(SETTING_NOTE)
+    if (IS_SET_STR(m->value) && strncmp(m->key, "gateway.", strlen("gateway.")) == 0) {
+        note(n, GATEWAY_NAMES_SINCE, "a setting of one gateway");
+    }
     if (IS_SET_STR(m->value) && strncmp(m->key, "namespace.", strlen("namespace.")) == 0) {
         note(n, NAMESPACES_SINCE, "a limit of a namespace");
 #define WORD_NOTE(word, since, name)                                                               \

@@ -7,6 +7,7 @@
 #include "common/config/config_edit.h"
 #include "common/function/labels.h"
 #include "common/mem.h"
+#include "common/pki/host_list.h"
 
 #include <string.h>
 #include <utlist.h>
@@ -415,11 +416,26 @@ static void name_add(struct entries *texts, const char **list, const char *name)
         entries_text(texts, "%s%s%.*s", *list, (*list)[0] != '\0' ? "," : "", NAME_BYTES_MAX, name);
 }
 
+/* A gateway that is named by a scheduler's IP address runs on that scheduler's host. */
+static const char *gateway_host_find(const struct records *members, const struct records *gateways,
+                                     const char *gateway)
+{
+    for (const struct record *m = members->rows; m < members->rows + members->rows_count; m++) {
+        struct host_list host = {""};
+        host_list_add_authority(&host, record_value(m, "address"));
+        if (strcmp(host.text, gateway) == 0 && host_kind_of(gateway) != HOST_NAME &&
+            records_find(gateways, "name", record_value(m, "name")) == NULL) {
+            return record_value(m, "name");
+        }
+    }
+    return gateway;
+}
+
 bool live_hosts_read(struct live_hosts *out, struct cluster_view *v, struct entries *texts,
                      int *code)
 {
     struct records members, nodes;
-    *out = (struct live_hosts){.cluster = "", .names = {"", "", ""}};
+    *out = (struct live_hosts){.cluster = "", .names = {"", "", ""}, .web_hosts = ""};
     struct errmsg msg = {.text = ""};
     struct status s = live_entries_ask(texts, v, "nodes", "", &nodes, &msg);
     s = status_is_ok(s) ? live_entries_ask(texts, v, "cluster", "", &members, &msg) : s;
@@ -442,7 +458,9 @@ bool live_hosts_read(struct live_hosts *out, struct cluster_view *v, struct entr
         const char *list = record_is(members.rows, "gateways", "") ? "web_builds" : "gateways";
         const struct records gateways = health_gateways(members.rows, list, &texts->arena);
         for (size_t i = 0; i < gateways.rows_count; i++) {
-            name_add(texts, &out->names[HOST_WEB], record_value(&gateways.rows[i], "name"));
+            const char *name = record_value(&gateways.rows[i], "name");
+            name_add(texts, &out->names[HOST_WEB], name);
+            name_add(texts, &out->web_hosts, gateway_host_find(&members, &gateways, name));
         }
     }
     out->cluster = client_cluster(v->link.client);

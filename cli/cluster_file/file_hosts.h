@@ -33,7 +33,8 @@ NODISCARD struct status file_hosts_read(struct file_hosts *out, struct cluster_f
 struct live_hosts {
     const char *cluster;
     const char *names[HOST_ROLES]; /* with commas; without the machines of pools */
-    bool is_local;                 /* the schedulers listen on loopback, as under skep dev */
+    const char *web_hosts; /* the gateways, by the names of their hosts where those are known */
+    bool is_local;         /* the schedulers listen on loopback, as under skep dev */
 };
 
 /* The texts live as long as `texts`. A failure is printed, with *code set. */

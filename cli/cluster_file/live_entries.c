@@ -241,6 +241,7 @@ static void setting_take(struct reading *r, const struct record *row)
     /* skep cluster up sets these values itself, so no file has to. */
     const bool is_own =
         strcmp(key, GATEWAY_NAMES_SETTING) == 0 ||
+        strncmp(key, GATEWAY_SETTINGS, strlen(GATEWAY_SETTINGS)) == 0 ||
         (strcmp(key, SHARED_SETTING) == 0 && record_is(row, "value", LOCAL_VOLUMES));
     if (is_own && r->file != NULL && !is_listed(r, ENTRY_SETTING, key)) {
         return;

@@ -207,7 +207,7 @@ static void text_make(struct export *x, const char *cluster, const struct live_h
         line_add(x, 0, "hosts", NULL);
         list_add(x, 1, file_hosts_key(HOST_SCHEDULER), hosts->names[HOST_SCHEDULER]);
         agents_add(x, hosts->names[HOST_AGENT]);
-        list_add(x, 1, file_hosts_key(HOST_WEB), hosts->names[HOST_WEB]);
+        list_add(x, 1, file_hosts_key(HOST_WEB), hosts->web_hosts);
     }
     line_add(x, 0, "settings", NULL);
     settings_add(x, 1, NULL);

@@ -95,6 +95,17 @@ static bool lists(const struct remote_hosts *hosts, size_t role, const char *nam
     return false;
 }
 
+static bool is_marked(const struct remote_hosts *removed, const char *name)
+{
+    for (size_t i = 0; i < removed->count; i++) {
+        const struct remote_host *h = remote_host_of(removed->items[i]);
+        if (strcmp(h->name, name) == 0 || strcmp(h->removal.gateway, name) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Only a mark removes a host: a line may be missing by mistake, and a quorum may need the host. */
 static int hosts_note(struct apply *a, bool exists)
 {
@@ -129,7 +140,7 @@ static int hosts_note(struct apply *a, bool exists)
              is_covered && rest != NULL && rest[0] != '\0';) {
             const char *name = strsep(&rest, ",");
             if (!lists(&a->up.hosts, role, name) && !lists(&a->up.skipped, role, name) &&
-                remote_hosts_find(&a->up.removed, name) == NULL) {
+                !is_marked(&a->up.removed, name)) {
                 (void)changes_note(&a->changes, "keep", "host", name,
                                    entries_text(&a->file.entries,
                                                 "its %s is not in the file; to remove the host, "

@@ -34,9 +34,10 @@ struct host_setup {
 
 /* up_removal.h */
 struct host_removal {
-    unsigned parts;     /* what the cluster still has of the host */
-    unsigned roles;     /* ROLE_BITs that the machine still has */
-    bool leaves_itself; /* its scheduler is connected */
+    unsigned parts;                   /* what the cluster still has of the host */
+    unsigned roles;                   /* ROLE_BITs that the machine still has */
+    bool leaves_itself;               /* its scheduler is connected */
+    char gateway[NAME_BYTES_MAX + 1]; /* the name of its gateway, if that is not the host's name */
 };
 
 struct remote_host {

@@ -8,6 +8,7 @@
 #include "cli/remote/test_call.h"
 #include "cli/remote/this_machine.h"
 #include "cli/remote/up_address.h"
+#include "cli/remote/up_names.h"
 #include "cli/remote/up_removal.h"
 #include "cli/remote/up_restore.h"
 #include "cli/remote/up_storage.h"
@@ -605,6 +606,7 @@ static int cluster_test(struct up *u, struct survey *s)
             return code;
         }
     }
+    up_names_tell(u);
     health_judge_gateways(&s->health);
     rolling_say(u->known.cluster, "%s: %s", health_name(s->health.state), s->health.why);
     alerts_tell(u);
@@ -627,12 +629,15 @@ int up_run(struct up *u)
                : hosts_plan(u) && setup_plan(u) ? CLI_DONE
                                                 : stopped();
     }
+    if (code == CLI_DONE) {
+        up_names_remember(u);
+    }
     if (code == CLI_DONE && !up_removal_run(u, true)) {
         return stopped();
     }
     code = code == CLI_DONE ? schedulers_add(u, s) : code;
     if (code == CLI_DONE) {
-        up_address_certify(u);
+        up_names_certify(u);
     }
     if (code == CLI_DONE && !(up_steps_join(u, HOST_AGENT) && up_steps_join(u, HOST_WEB))) {
         return stopped();

@@ -3,8 +3,6 @@
 #include "cli/remote/this_machine.h"
 #include "common/mem.h"
 #include "common/pki/host_list.h"
-#include "scheduler/state/catalog.h"
-#include "scheduler/state/settings.h"
 
 #include <arpa/inet.h>
 #include <string.h>
@@ -114,6 +112,31 @@ static bool lists_all_members(const struct up *u)
     return members == NULL || listed == members->rows_count;
 }
 
+/* Whether the cluster has a gateway, and IP addresses for all its schedulers. Its users have then
+ * never had to resolve a host's name. */
+static bool is_known_by_addresses(const struct up *u)
+{
+    const struct records *members = u->known.members;
+    bool has_gateway = members != NULL && !record_is(members->rows, "gateways", "");
+    for (size_t i = 0; members != NULL && i < members->rows_count; i++) {
+        struct host_list host = {""};
+        host_list_add_authority(&host, record_value(&members->rows[i], "address"));
+        if (host_kind_of(host.text) == HOST_NAME) {
+            return false;
+        }
+    }
+    for (size_t i = 0; i < u->hosts.count; i++) {
+        const struct remote_host *h = remote_host_of(u->hosts.items[i]);
+        char current[UP_ADDRESS_BYTES];
+        current_find(h, HOST_SCHEDULER, current);
+        if (current[0] != '\0' && host_kind_of(current) == HOST_NAME) {
+            return false;
+        }
+        has_gateway = has_gateway || is_configured(h, HOST_WEB);
+    }
+    return has_gateway;
+}
+
 /* ssh has shown that the typed address leads to a scheduler's host, which users must reach. Agents
  * are better reached inside their network. */
 static void candidates_find(const struct up *u, struct target *t)
@@ -126,8 +149,15 @@ static void candidates_find(const struct up *u, struct target *t)
     const char *name = is_ipv4(t->typed) || alone || !lists_all_members(u) ? "" : t->typed;
     const char *literal = is_ipv4(t->typed) ? t->typed : "";
     const char *own = is_ipv4(h->facts.address) ? h->facts.address : "";
-    const char *const all[] = {name, t->role == HOST_SCHEDULER ? literal : own,
-                               t->role == HOST_SCHEDULER ? own : literal};
+    const char *all[] = {name, t->role == HOST_SCHEDULER ? literal : own,
+                         t->role == HOST_SCHEDULER ? own : literal};
+    /* The URLs of a gateway have the address of the scheduler beside it, and laptops seldom resolve
+     * a name without a dot. */
+    if (t->role == HOST_SCHEDULER && name[0] != '\0' && strchr(name, '.') == NULL &&
+        is_known_by_addresses(u)) {
+        all[0] = own;
+        all[2] = name;
+    }
     for (size_t i = 0, count = 0; i < CANDIDATES_MAX; i++) {
         if (can_probe(all[i]) && (count == 0 || strcmp(t->candidates[count - 1], all[i]) != 0)) {
             t->candidates[count++] = all[i];
@@ -402,82 +432,4 @@ bool up_address_choose(struct up *u)
     }
     arena_close(&p.arena);
     return good;
-}
-
-/* ---- The gateways' certificates ---- */
-
-/* Adds the names that lead to the host's gateway, except those that the leader signs by itself. */
-static void gateway_names_find(const struct up *u, const struct remote_host *h,
-                               struct host_list *out)
-{
-    const struct remote_host *given = remote_hosts_find(&u->addresses, h->name);
-    const char *gateway = h->role_names[HOST_WEB];
-    const struct record *member = records_find(u->known.members, "name", gateway);
-    struct host_list known = {""};
-    struct ssh_target ssh;
-    host_list_add(&known, gateway);
-    host_list_add_authority(&known, member != NULL ? record_value(member, "address") : "");
-    if (host_kind_of(h->facts.address) == HOST_PRIVATE_ADDRESS) {
-        host_list_add(&known, h->facts.address);
-    }
-    ssh_target_find(h->destination, &ssh);
-    const bool is_inner = given == NULL || host_kind_of(given->destination) == HOST_PRIVATE_ADDRESS;
-    const char *const names[] = {is_inner ? "" : given->destination, ssh.is_direct ? ssh.host : ""};
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        struct host_list name = {""};
-        host_list_add(&name, names[i]);
-        if (host_kind_of(name.text) != HOST_LOOPBACK && !host_list_has(known.text, name.text)) {
-            host_list_add(out, name.text);
-        }
-    }
-}
-
-static struct status gateway_name_add(struct up *u, const char *name, struct errmsg *msg)
-{
-    struct records settings;
-    TRY(cluster_view_ask(&u->view, "settings", "", &settings, msg));
-    const struct record *row = records_find(&settings, "key", GATEWAY_NAMES_SETTING);
-    const char *has = row != NULL ? record_value(row, "value") : "";
-    if (host_list_has(has, name)) {
-        return status_ok();
-    }
-    /* URLs get the first name. */
-    char value[CATALOG_TEXT_BYTES_MAX];
-    if (snprintf(value, sizeof value, "%s%s%s", u->is_hostless ? name : has,
-                 has[0] != '\0' ? "," : "", u->is_hostless ? has : name) >= (int)sizeof value) {
-        return status_fail(msg, STATUS_LIMIT, "it holds at most %zu bytes", sizeof value - 1);
-    }
-    const struct admin set = {.action = "setting.set",
-                              .name = GATEWAY_NAMES_SETTING,
-                              .args = &(struct pair){.key = "value", .value = value},
-                              .args_count = 1};
-    TRY(cluster_view_act(&u->view, &set, NULL, msg));
-    rolling_say(u->known.cluster, "added %s to the setting " GATEWAY_NAMES_SETTING ", so %s", name,
-                u->is_hostless || has[0] == '\0'
-                    ? "function URLs and invitations use that name from now on"
-                    : "clients can reach a gateway under that name too");
-    return status_ok();
-}
-
-void up_address_certify(struct up *u)
-{
-    struct host_list names = {""};
-    for (size_t i = 0; i < u->hosts.count && !u->keeps_gateway_names; i++) {
-        const struct remote_host *h = remote_host_of(u->hosts.items[i]);
-        const char *given = u->cli->options.advertise;
-        if (has_role(h, HOST_WEB) && !u->is_hostless) {
-            gateway_names_find(u, h, &names);
-        } else if (has_role(h, HOST_WEB) && given != NULL && strcmp(given, h->facts.address) != 0) {
-            host_list_add(&names, given); /* URLs would have the scheduler's address otherwise. */
-        }
-    }
-    const char *at = names.text;
-    for (char name[HOST_LIST_ENTRY_BYTES]; host_list_next(&at, name);) {
-        struct errmsg msg = {.text = ""};
-        if (!status_is_ok(gateway_name_add(u, name, &msg))) {
-            rolling_say(u->known.cluster,
-                        "warning: cannot add %s to the setting " GATEWAY_NAMES_SETTING ": %s", name,
-                        msg.text);
-        }
-    }
 }

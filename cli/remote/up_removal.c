@@ -1,6 +1,8 @@
 #include "cli/remote/up_removal.h"
 
 #include "cli/client/health.h"
+#include "cli/remote/up_names.h"
+#include "common/pki/host_list.h"
 
 #include <string.h>
 
@@ -18,7 +20,16 @@ static const char LEAVE_SCRIPT[] =
               "esac\n";
 
 /* What a host has in the cluster, in the order of removal. */
-enum part { PART_NODE, PART_MEMBER, PART_SCHEDULER, PART_WEB, PART_POOL, PART_EXERCISE, PARTS };
+enum part {
+    PART_NODE,
+    PART_MEMBER,
+    PART_SCHEDULER,
+    PART_WEB,
+    PART_OTHER_WEB,
+    PART_POOL,
+    PART_EXERCISE,
+    PARTS
+};
 
 static const struct {
     const char *action, *prefix; /* of the host's name, in the action */
@@ -28,13 +39,15 @@ static const struct {
     [PART_MEMBER] = {NULL, "", "remove scheduler"},
     [PART_SCHEDULER] = {"ca.revoke", "scheduler/", "revoke"},
     [PART_WEB] = {"ca.revoke", "web/", "revoke"},
+    [PART_OTHER_WEB] = {"ca.revoke", "web/", "revoke"},
     [PART_POOL] = {"user.remove", SERVICE_POOL_USER, "remove user and roles of"},
     [PART_EXERCISE] = {"user.remove", SERVICE_EXERCISE_USER, "remove user and roles of"},
 };
 
 static const char *who_of(const struct remote_host *h, enum part part, char out[WHO_BYTES])
 {
-    (void)snprintf(out, WHO_BYTES, "%s%s", parts[part].prefix, h->name);
+    const char *name = part == PART_OTHER_WEB ? h->removal.gateway : h->name;
+    (void)snprintf(out, WHO_BYTES, "%s%s", parts[part].prefix, name);
     return out;
 }
 
@@ -83,13 +96,44 @@ static void parts_find(struct remote_host *h, const struct up_known *k, const st
     }
 }
 
+/* The gateway of a cluster's first machine is named by an address. It goes with the marked host if
+ * the file lists that host as a gateway, and has no entry of its own for the gateway. */
+static void other_gateway_add(const struct up *u, struct remote_host *h, const char *name)
+{
+    const bool has_own_entry = remote_hosts_find(&u->hosts, name) != NULL ||
+                               remote_hosts_find(&u->skipped, name) != NULL ||
+                               remote_hosts_find(&u->removed, name) != NULL;
+    if ((h->roles & ROLE_BIT(HOST_WEB)) == 0 || has_own_entry || has_part(h, PART_OTHER_WEB) ||
+        !gateway_is_listed(&u->known, "gateways", name)) {
+        return;
+    }
+    char who[WHO_BYTES];
+    (void)snprintf(h->removal.gateway, sizeof h->removal.gateway, "%.63s", name);
+    h->removal.parts |= 1U << PART_OTHER_WEB;
+    remote_host_add_action(h, "%s %s", parts[PART_OTHER_WEB].words, who_of(h, PART_OTHER_WEB, who));
+}
+
+/* Only the scheduler's address links a dead host to a gateway of another name. */
+static void address_find(const struct up *u, struct remote_host *h)
+{
+    const struct record *member = records_find(u->known.members, "name", h->name);
+    struct host_list host = {""};
+    if (member != NULL) {
+        host_list_add_authority(&host, record_value(member, "address"));
+        (void)snprintf(h->address, sizeof h->address, "%.255s", host.text);
+        other_gateway_add(u, h, h->address);
+    }
+}
+
 /* The roles that the machine has in this cluster under the marked name. */
 static unsigned roles_found(const struct up *u, const struct remote_host *h)
 {
     unsigned roles = 0;
     for (size_t role = 0; role < HOST_ROLES && h->examined; role++) {
         const struct role_facts *f = &h->facts.roles[role];
-        roles |= f->ca == u->plan.ca && strcmp(f->name, h->name) == 0 ? ROLE_BIT(role) : 0;
+        const bool is_other_web = role == HOST_WEB && has_part(h, PART_OTHER_WEB);
+        const char *name = is_other_web ? h->removal.gateway : h->name;
+        roles |= f->ca == u->plan.ca && strcmp(f->name, name) == 0 ? ROLE_BIT(role) : 0;
     }
     return roles;
 }
@@ -104,6 +148,9 @@ static enum step_result step_examine(void *data, struct rolling_item *item)
     }
     if (remote_host_examine(h, "") == STEP_WAIT) {
         return STEP_WAIT;
+    }
+    if (roles_found(u, h) != 0) {
+        other_gateway_add(u, h, h->facts.roles[HOST_WEB].name);
     }
     h->removal.roles = roles_found(u, h);
     remote_host_add_action(h, h->removal.roles != 0 ? "drain and clear the host"
@@ -124,6 +171,7 @@ struct status up_removal_plan(struct up *u, struct errmsg *msg)
     size_t schedulers = u->known.members->rows_count;
     for (size_t i = 0; i < u->removed.count && status_is_ok(s); i++) {
         parts_find(remote_host_of(u->removed.items[i]), &u->known, &users);
+        address_find(u, remote_host_of(u->removed.items[i]));
         schedulers -= has_part(remote_host_of(u->removed.items[i]), PART_MEMBER);
     }
     arena_close(&a);
@@ -262,6 +310,7 @@ bool up_removal_run(struct up *u, bool dead)
         const bool is_dead =
             has_part(h, PART_MEMBER) ? !h->removal.leaves_itself : h->removal.roles == 0;
         if (h->removal.parts != 0 && is_dead == dead) {
+            up_names_forget(u, h);
             if (!rolling_run(&loop, &u->removed.items[i], 1)) {
                 return false;
             }

@@ -10,6 +10,8 @@
 #include "cli/remote/host_setup.h"
 #include "cli/remote/up_plan.h"
 
+enum { UP_URL_BYTES = 320 };
+
 /* The cluster's last answers, which up_known points into. */
 struct survey {
     struct health health;
@@ -28,11 +30,13 @@ struct up {
     struct remote_hosts skipped;    /* unreachable or barred; the action says why */
     struct remote_hosts readmitted; /* --readmit */
     struct host_wishes wishes;
-    struct buffer former;     /* wishes.former */
-    const char *backups;      /* the cluster file's target; may be NULL */
-    bool is_hostless;         /* no host was named, so this machine takes all roles */
-    bool keeps_gateway_names; /* the cluster file has the setting gateways.names */
-    bool tests_always;        /* also when no host has changed */
+    struct buffer former; /* wishes.former */
+    const char *backups;  /* the cluster file's target; may be NULL */
+    bool is_hostless;     /* no host was named, so this machine takes all roles */
+    bool adds_gateway;
+    bool keeps_gateway_names;      /* the cluster file has the setting gateways.names */
+    char url_before[UP_URL_BYTES]; /* up_names.h; empty: there was none */
+    bool tests_always;             /* also when no host has changed */
     struct up_known known;
     struct survey survey;
     struct up_plan plan;

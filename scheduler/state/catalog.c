@@ -233,6 +233,14 @@ bool catalog_texts_remove(struct catalog_setting **table, const char *key)
     return true;
 }
 
+/* Earlier releases apply the removal of such a key too, and must reach the same state. */
+static bool is_of_gateway(const struct catalog *c, const char *key)
+{
+    struct name gateway;
+    return catalog_cluster_version(c) >= GATEWAY_SETTINGS_SINCE &&
+           setting_subject(key, GATEWAY_SETTINGS, &gateway);
+}
+
 /* An empty value removes the setting; snapshots and backups of before may hold some. */
 static struct status setting_store(struct catalog *c, unsigned max, const char *key,
                                    const char *value, struct errmsg *msg)
@@ -247,7 +255,7 @@ static struct status setting_store(struct catalog *c, unsigned max, const char *
     } else if (strcmp(key, FUNCTIONS_DOMAIN_SETTING) == 0 ||
                strcmp(key, SANDBOXES_DOMAIN_SETTING) == 0 ||
                strcmp(key, FUNCTIONS_PORTS_SETTING) == 0 ||
-               strcmp(key, GATEWAY_NAMES_SETTING) == 0) {
+               strcmp(key, GATEWAY_NAMES_SETTING) == 0 || is_of_gateway(c, key)) {
         c->routes_index = c->index;
     }
     return status_ok();
@@ -265,6 +273,9 @@ static bool setting_counts(const struct catalog *c, const char *key)
     struct name name;
     if (setting_subject(key, NAMESPACE_SETTINGS, &name)) {
         return !access_has_namespace(&c->access, name.text);
+    }
+    if (is_of_gateway(c, key)) {
+        return true;
     }
     return setting_subject(key, TENANT_SETTINGS, &name) && strcmp(name.text, "default") != 0;
 }

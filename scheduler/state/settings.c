@@ -360,6 +360,7 @@ static const struct {
     {EXERCISES_SETTING, yes_or_no_check, UNIT_COUNT, "yes"},
     {FUNCTIONS_DOMAIN_SETTING, web_parent_check, UNIT_COUNT, ""},
     {FUNCTIONS_PORTS_SETTING, ports_check, UNIT_COUNT, PORT_RANGE_DEFAULT},
+    {GATEWAY_SETTINGS "NAME.names", hosts_check, UNIT_COUNT, ""},
     {GATEWAY_NAMES_SETTING, hosts_check, UNIT_COUNT, ""},
     {GPU_NAMES_SETTING, gpu_names_check, UNIT_COUNT, ""},
     {BUILT_IMAGES_SETTING, required_check, UNIT_COUNT, "optional"},

@@ -20,18 +20,43 @@ static bool host_is_served(const struct core *c, const char *function, const cha
     return domains_grant(&c->catalog, function, host) && gateways_reserving(c, host) == NULL;
 }
 
-/* A skep-web with a functions.domain comes first. The name decides among equals, so that URLs do
- * not change with the order in which the gateways connect. */
+/* The catalog lists its gateways in the order in which they joined. */
+static size_t place_among_members(const struct core *c, const struct gateway *g)
+{
+    size_t before = 0;
+    for (const struct catalog_setting *m = c->catalog.gateways;
+         m != NULL && strcmp(m->key, g->name.text) != 0; m = m->hh.next) {
+        before++;
+    }
+    return before;
+}
+
+static int url_rank(const struct core *c, const struct gateway *g)
+{
+    return gateway_domain(c, g)[0] != '\0' ? 2 : g->said.serves_ports;
+}
+
+/* A skep-web with a functions.domain comes first, and then the oldest member. So URLs change
+ * neither when a gateway is added, nor with the order in which the gateways connect. */
+static bool is_better_for_urls(const struct core *c, const struct gateway *g,
+                               const struct gateway *other)
+{
+    if (url_rank(c, g) != url_rank(c, other)) {
+        return url_rank(c, g) > url_rank(c, other);
+    }
+    if (place_among_members(c, g) != place_among_members(c, other)) {
+        return place_among_members(c, g) < place_among_members(c, other);
+    }
+    return strcmp(g->name.text, other->name.text) < 0;
+}
+
+/* NULL: no gateway is connected. */
 static const struct gateway *gateway_for_urls(const struct core *c)
 {
     const struct gateway *best = NULL;
-    int best_rank = -1;
     for (const struct gateway *g = c->gateways; g != NULL; g = g->next) {
-        const int rank = gateway_domain(c, g)[0] != '\0' ? 2 : g->said.serves_ports;
-        if (best == NULL || rank > best_rank ||
-            (rank == best_rank && strcmp(g->name.text, best->name.text) < 0)) {
+        if (best == NULL || is_better_for_urls(c, g, best)) {
             best = g;
-            best_rank = rank;
         }
     }
     return best;

@@ -59,17 +59,25 @@ static void wildcard_add(const struct catalog *c, const char *setting, struct ho
     }
 }
 
-static void operators_names_add(const struct catalog *c, struct host_list *out)
+static void setting_add(const struct catalog *c, const char *setting, struct host_list *out)
 {
-    const char *at = catalog_setting_find(c, GATEWAY_NAMES_SETTING, "");
+    const char *at = catalog_setting_find(c, setting, "");
     for (char host[HOST_LIST_ENTRY_BYTES]; host_list_next(&at, host);) {
         host_list_add(out, host);
     }
+}
+
+static void operators_names_add(const struct catalog *c, const char *gateway, struct host_list *out)
+{
+    setting_add(c, GATEWAY_NAMES_SETTING, out);
     const struct sso_options *sso = sso_options_find(&c->access);
     const char *url = sso != NULL ? strstr(sso_option_get(sso, SSO_URL), "://") : NULL;
     if (url != NULL) {
         host_list_add_authority(out, url + strlen("://"));
     }
+    char own[CATALOG_TEXT_BYTES_MAX];
+    (void)snprintf(own, sizeof own, GATEWAY_OWN_NAMES_FORMAT, gateway);
+    setting_add(c, own, out);
 }
 
 static void machine_name_add(const char *name, struct host_list *out)
@@ -93,7 +101,7 @@ struct status gateway_hosts_list(const struct catalog *c, const struct gateway_c
         host_list_add(out, claim->domain);
         return status_ok();
     }
-    operators_names_add(c, out);
+    operators_names_add(c, claim->gateway, out);
     const struct catalog_setting *neighbor = neighbor_find(c, claim);
     host_list_add_authority(out, neighbor != NULL ? neighbor->value : "");
     /* A single label need not be in DNS, and a private address may be an

@@ -15,14 +15,14 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { GATEWAY = 7 };
+enum { GATEWAY = 7, ADDED = 8 };
 
 static uint16_t blocked; /* at the gateway; 0: none is */
 static void (*world_send)(void *data, uint64_t peer, const struct message *m);
 
 static void on_send(void *data, uint64_t peer, const struct message *m)
 {
-    if (peer != GATEWAY) {
+    if (peer != GATEWAY && peer != ADDED) {
         world_send(data, peer, m);
     }
 }
@@ -117,6 +117,24 @@ static void a_port_stays_with_its_function(void **state)
     shows(w, "function", "b", "url=https://box:900");
     set(w, FUNCTIONS_PORTS_SETTING, "");
     shows(w, "function", "b", "url=https://box:8502/ ");
+}
+
+static void urls_name_the_oldest_gateway_that_is_connected(void **state)
+{
+    struct world *w = *state;
+    struct web_gateway said = {
+        .domain = "", .port = 8443, .certificate = "", .serves_ports = true, .host = "added"};
+    const struct message m = {.type = MESSAGE_WEB_LIST_GET,
+                              .request = 9,
+                              .web_list_get = {.after = "", .gateway = &said}};
+    deploy(w, "a");
+    apply(w, (struct command){.type = COMMAND_GATEWAY, .command_gateway.name = "w1"});
+    apply(w, (struct command){.type = COMMAND_GATEWAY, .command_gateway.name = "w0"});
+    core_peer_open(w->core, w->now, ADDED, &(struct identity){.role = ROLE_WEB, .name = {"w0"}});
+    core_receive(w->core, w->now, ADDED, &m);
+    shows(w, "function", "a", "url=https://box:8501/ ");
+    core_peer_close(w->core, w->now, GATEWAY);
+    shows(w, "function", "a", "url=https://added:8501/ ");
 }
 
 static struct port_user permanent(const char *function)
@@ -302,6 +320,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(a_port_stays_with_its_function),
+        TEST(urls_name_the_oldest_gateway_that_is_connected),
         TEST(ports_survive_a_snapshot_and_a_restore),
         TEST(another_function_gets_a_freed_port_only_after_its_rest),
         TEST(a_finished_run_leaves_its_ports_to_the_next_run_of_its_owner),

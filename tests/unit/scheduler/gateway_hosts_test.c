@@ -63,6 +63,20 @@ static void an_operator_adds_names(void **state)
     catalog_close(&c);
 }
 
+static void the_names_of_one_gateway_are_in_no_other_certificate(void **state)
+{
+    struct catalog c = {0};
+    struct gateway_claim claim = {.peer = "10.0.0.2:1", .addresses = "10.0.0.2"};
+    (void)state;
+    assert_true(status_is_ok(catalog_setting_put(&c, "gateway.w2.names", "203.0.113.2", NULL)));
+    hosts_expect(&c, claim, "10.0.0.2," OWN);
+    assert_true(status_is_ok(catalog_setting_put(&c, "gateway.box.names", "203.0.113.1", NULL)));
+    hosts_expect(&c, claim, "203.0.113.1,10.0.0.2," OWN);
+    assert_true(status_is_ok(catalog_setting_put(&c, "gateways.names", "a.test", NULL)));
+    hosts_expect(&c, claim, "a.test,203.0.113.1,10.0.0.2," OWN);
+    catalog_close(&c);
+}
+
 static void a_gateway_that_is_named_by_an_address_follows_its_machine(void **state)
 {
     struct catalog c = {0};
@@ -115,6 +129,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_gateway_chooses_no_name_and_no_public_address),
         cmocka_unit_test(an_operator_adds_names),
+        cmocka_unit_test(the_names_of_one_gateway_are_in_no_other_certificate),
         cmocka_unit_test(a_gateway_that_is_named_by_an_address_follows_its_machine),
         cmocka_unit_test(the_certificate_is_no_identity_and_belongs_to_one_gateway),
     };

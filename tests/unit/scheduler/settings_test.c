@@ -144,7 +144,8 @@ static void another_key_is_refused_with_those_that_there_are(void **state)
         (void)snprintf(why, sizeof why,
                        "no setting is named \"%s\"; there are access.review_every, audit.*, "
                        "backup.since, builder.*, calls.offline_for, cluster.finalize_after, "
-                       "exercises.allowed, functions.*, gateways.names, gpu.names, images.builder, "
+                       "exercises.allowed, functions.*, gateway.NAME.names, gateways.names, "
+                       "gpu.names, images.builder, "
                        "isolation.*, namespace.NAME.*, namespaces.*, placement.*, "
                        "pools.replace_before, retention.payloads, sandboxes.domain, "
                        "schedulers.%s, seal.required, "
