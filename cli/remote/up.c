@@ -631,6 +631,7 @@ int up_run(struct up *u)
     }
     if (code == CLI_DONE) {
         up_names_remember(u);
+        up_storage_follow(u);
     }
     if (code == CLI_DONE && !up_removal_run(u, true)) {
         return stopped();

@@ -20,6 +20,19 @@ static const char BACKUPS_SCRIPT[] =
               "! systemctl is-active -q skep-scheduler || systemctl bind skep-scheduler \"$1\" ||\n"
               "    { echo \"restart skep-scheduler, so that it can write to $1\" >&2; exit 1; }\n";
 
+static const char FILE_READ_SCRIPT[] = "[ ! -f \"$1\" ] || base64 <\"$1\"\n";
+
+/* Standard input is the content in base64, or empty if no host has the file. */
+static const char FILE_WRITE_SCRIPT[] =
+    HOST_LOCK "set -e\n"
+              "[ ! -e \"$1\" ] || exit 0\n"
+              "text=$(cat)\n"
+              "[ -n \"$text\" ] || { echo \"copy $1 here from a scheduler\" >&2; exit 1; }\n"
+              "install -D -o skep -g skep -m 600 /dev/null \"$1.new\"\n"
+              "printf '%s\\n' \"$text\" | base64 -d >\"$1.new\"\n"
+              "mv \"$1.new\" \"$1\"\n"
+              "echo copied\n";
+
 enum { BOUNDED_VOLUMES_VERSION = 21 }; /* of the cluster; earlier agents ignore the request */
 
 /* The arguments are the cluster's ID, "create" if the directory may be new, and the file for an
@@ -42,19 +55,135 @@ static const char VOLUMES_SCRIPT[] = HOST_LOCK
     "echo \"$1\" >$file\n"
     "echo new\n";
 
+/* ---- Backups ---- */
+
+static bool is_scheduler(const struct remote_host *h)
+{
+    return (h->roles & ROLE_BIT(HOST_SCHEDULER)) != 0;
+}
+
+/* Returns "" for a bucket. */
+static const char *directory_of(const char *target)
+{
+    return strncmp(target, "file:/", strlen("file:/")) == 0 ? target + strlen("file:") : "";
+}
+
+static enum step_result directory_prepare(struct remote_host *h, const char *path)
+{
+    /* systemd would interpret these characters. */
+    if (!is_scheduler(h) || path[0] == '\0' || strpbrk(path, "\"\\%\n") != NULL) {
+        return STEP_DONE;
+    }
+    return remote_host_run(h, BACKUPS_SCRIPT, (const char *[]){path, NULL}, bytes_of(NULL, 0));
+}
+
 enum step_result up_storage_backups(struct up *u, struct remote_host *h)
 {
     const char *target = u->cli->options.backups != NULL ? u->cli->options.backups : u->backups;
-    const char *path = target == NULL ? u->is_hostless ? LOCAL_BACKUPS : ""
-                       : strncmp(target, "file:/", strlen("file:/")) == 0 ? target + strlen("file:")
-                                                                          : "";
-    /* systemd would interpret these characters. */
-    return (h->roles & ROLE_BIT(HOST_SCHEDULER)) == 0 || path[0] == '\0' ||
-                   strpbrk(path, "\"\\%\n") != NULL
-               ? STEP_DONE
-               : remote_host_run(h, BACKUPS_SCRIPT, (const char *[]){path, NULL},
-                                 bytes_of(NULL, 0));
+    if (target != NULL) {
+        return directory_prepare(h, directory_of(target));
+    }
+    return directory_prepare(h, u->is_hostless ? LOCAL_BACKUPS : "");
 }
+
+/* A directory or a file that the cluster's backup schedule needs on each scheduler. */
+struct need_on_hosts {
+    const char *path;
+    struct buffer content; /* of a file, in base64; secret */
+};
+
+static enum step_result step_directory(void *data, struct rolling_item *item)
+{
+    const struct need_on_hosts *n = data;
+    const enum step_result result = directory_prepare(remote_host_of(item), n->path);
+    if (result == STEP_FAILED) {
+        return step_because(item, STEP_SKIP_REST, "backups will fail while it leads: %.400s",
+                            item->why.text);
+    }
+    return result;
+}
+
+static enum step_result step_file_read(void *data, struct rolling_item *item)
+{
+    struct need_on_hosts *n = data;
+    struct remote_host *h = remote_host_of(item);
+    if (n->content.size > 0 || h->facts.roles[HOST_SCHEDULER].name[0] == '\0') {
+        return STEP_DONE;
+    }
+    const enum step_result result =
+        remote_host_run(h, FILE_READ_SCRIPT, (const char *[]){n->path, NULL}, bytes_of(NULL, 0));
+    if (result != STEP_DONE) {
+        return result;
+    }
+    const char *said = ssh_output(&item->child);
+    return said[0] == '\0' ? STEP_DONE : step_of(buffer_append(&n->content, said, strlen(said)));
+}
+
+static enum step_result step_file_write(void *data, struct rolling_item *item)
+{
+    const struct need_on_hosts *n = data;
+    struct remote_host *h = remote_host_of(item);
+    if (!is_scheduler(h)) {
+        return STEP_DONE;
+    }
+    const enum step_result result =
+        remote_host_run(h, FILE_WRITE_SCRIPT, (const char *[]){n->path, NULL},
+                        bytes_of(n->content.data, n->content.size));
+    if (result == STEP_FAILED) {
+        return step_because(item, STEP_SKIP_REST, "backups will fail while it leads: %.400s",
+                            item->why.text);
+    }
+    if (result == STEP_DONE && ssh_output(&item->child)[0] != '\0') {
+        rolling_say(h->name, "copied %s, which backups need", n->path);
+    }
+    return result;
+}
+
+static void hosts_visit(struct up *u, const struct remote_hosts *hosts,
+                        enum step_result (*step)(void *data, struct rolling_item *item),
+                        struct need_on_hosts *n)
+{
+    const struct rolling_step steps[] = {{step, REMOTE_EXAMINE_MS}, {NULL, 0}};
+    const struct rolling loop = {
+        .steps = steps, .data = n, .client = u->view.link.client, .keep_going = true, .batch = 1};
+    (void)rolling_run(&loop, hosts->items, hosts->count);
+}
+
+/* The cluster stores only the path of a file that a backup section in scheduler.yaml names. */
+static void file_copy(struct up *u, const char *path)
+{
+    struct need_on_hosts n = {.path = path};
+    if (path[0] != '/') {
+        return;
+    }
+    hosts_visit(u, &u->hosts, step_file_read, &n);
+    hosts_visit(u, &u->removed, step_file_read, &n);
+    hosts_visit(u, &u->hosts, step_file_write, &n);
+    secret_close(&n.content);
+}
+
+void up_storage_follow(struct up *u)
+{
+    struct arena a = {0};
+    struct records schedule;
+    struct errmsg msg = {.text = ""};
+    const struct status s =
+        cli_records_ask(u->view.link.client, "backup_schedule", "", &a, &schedule, &msg);
+    if (status_is_ok(s) && schedule.rows_count > 0 && record_is(schedule.rows, "active", "true")) {
+        struct need_on_hosts directory = {.path = directory_of(record_value(schedule.rows, "to"))};
+        hosts_visit(u, &u->hosts, step_directory, &directory);
+        file_copy(u, record_value(schedule.rows, "credentials"));
+        file_copy(u, record_value(schedule.rows, "endpoint_ca_file"));
+    } else if (!status_is_ok(s) && s.code != STATUS_NOT_FOUND) {
+        rolling_say(u->known.cluster,
+                    "warning: cannot read the backup schedule, so new schedulers may be unable to "
+                    "store backups; repeat the command: %s",
+                    msg.text);
+    }
+    arena_close(&a);
+}
+
+/* ---- Shared volumes ---- */
 
 struct marking {
     struct up *up;

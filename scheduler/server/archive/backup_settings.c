@@ -478,6 +478,9 @@ static void spec_row(struct server *s, const struct backup_spec *k, struct table
     put(t, "payloads", VALUE_TEXT, k->without_payloads ? "no" : "yes");
     put(t, "endpoint", VALUE_TEXT, k->endpoint);
     put_bool(t, "endpoint_ca", k->endpoint_ca[0] != '\0');
+    if (k->endpoint_ca_file[0] != '\0') {
+        put(t, "endpoint_ca_file", VALUE_TEXT, k->endpoint_ca_file);
+    }
     put(t, "region", VALUE_TEXT, k->region);
     const char *keys = k->credentials[0] != '\0' ? "(stored)" : k->credentials_file;
     put(t, "credentials", VALUE_TEXT, k->instance_role ? "(instance role)" : keys);

@@ -186,7 +186,8 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
     [SHAPE_BACKUP] = {.name = "Backup",
         TEXTS = "name time payloads", NUMBERS = "time_ms index bytes"},
     [SHAPE_BACKUP_SCHEDULE] = {.name = "BackupSchedule",
-        TEXTS = "to payloads endpoint region credentials source set_by failure old_versions?",
+        TEXTS = "to payloads endpoint region credentials source set_by failure old_versions? "
+                "endpoint_ca_file?",
         NUMBERS = "every_ms keep stored_ms overdue_at_ms", BOOLS = "active endpoint_ca?"},
     [SHAPE_WHY] = {.name = "Decision",
         TEXTS = "subject decision function? kind? fits? checks? checks_lasting? nodes? node? pool? "
