@@ -21,6 +21,8 @@
 #define PACKAGE_PATH "/api/v1/python-package"
 #define WHEEL_CHARACTERS "abcdefghijklmnopqrstuvwxyz0123456789._-"
 
+enum { ASK_AGAIN_MS = 500, LOST_ASKS_MAX = 20, UNKNOWN_ASKS_MAX = 6 };
+
 struct invite {
     struct invitation invitation;
     uint64_t valid_ms;
@@ -60,9 +62,11 @@ static struct status url_take(const char *source, const char *url, struct invite
     }
     TRY(status_prefix(msg, invitation_url_check(bytes_of(url, size), msg), "%s", source));
     memcpy(v->invitation.url, url, size);
+    v->invitation.url[size] = '\0';
     return status_ok();
 }
 
+/* The URL in `v` stays if the leader knows none. */
 static struct status url_ask(const struct cli *cli, struct client *c, struct invite *v,
                              struct errmsg *msg)
 {
@@ -75,32 +79,11 @@ static struct status url_ask(const struct cli *cli, struct client *c, struct inv
     struct records r = {.rows_count = 0};
     struct status s = cli_records_query(
         c, (struct query){.what = "offers", .name = "", .space = space}, &a, &r, msg);
-    if (status_is_ok(s)) {
-        const char *url = r.rows_count == 1 ? record_value(&r.rows[0], "gateway") : "";
-        s = url[0] != '\0' ? url_take("the gateway's URL", url, v, msg)
-                           : status_fail(msg, STATUS_UNAVAILABLE,
-                                         "the leader knows no URL of skep-web; start skep-web, or "
-                                         "give --url https://HOST:PORT");
+    if (status_is_ok(s) && r.rows_count == 1 && !record_is(r.rows, "gateway", "")) {
+        s = url_take("the gateway's URL", record_value(r.rows, "gateway"), v, msg);
     }
     arena_close(&a);
     return s;
-}
-
-static struct status gateway_find(const struct cli *cli, struct client *c, struct invite *v,
-                                  struct errmsg *msg)
-{
-    const struct options *o = &cli->options;
-    struct web_file own = {.url = ""};
-    const struct context *k = NULL;
-    TRY(client_has_gateway(c) ? gateway_target_read(NULL, NULL, &own, msg)
-                              : context_find(cli->contexts, o->context, &k, msg));
-    (void)snprintf(v->trust, sizeof v->trust, "%s",
-                   o->ca != NULL ? o->ca
-                   : k != NULL   ? k->ca
-                                 : own.ca);
-    return o->url != NULL ? url_take("--url", o->url, v, msg)
-           : k == NULL    ? url_take("your login's URL", own.url, v, msg)
-                          : url_ask(cli, c, v, msg);
 }
 
 /* The commands that are printed must be safe to paste, whatever the gateway answers. */
@@ -148,6 +131,60 @@ static struct status gateway_inspect(const struct options *o, struct invite *v, 
     buffer_close(&ca);
     buffer_close(&package);
     return status_prefix(msg, s, "nobody could log in (see --url and --ca)");
+}
+
+/* The leader takes some seconds to miss a gateway whose machine has vanished, and a new leader
+ * takes a moment to meet the gateways. So the leader is asked again while its URL does not answer.
+ * `failed` and `msg` say why the URL in `v`, which may be empty, is of no use. */
+static struct status leaders_gateway_find(const struct cli *cli, struct client *c, struct invite *v,
+                                          struct status failed, struct errmsg *msg)
+{
+    for (unsigned asks = 0;; asks++) {
+        struct invite next = *v;
+        struct errmsg why = {.text = ""};
+        const struct status asked = url_ask(cli, c, &next, &why);
+        if (!status_is_ok(asked)) {
+            *msg = why;
+            return asked;
+        }
+        if (strcmp(next.invitation.url, v->invitation.url) != 0) {
+            *v = next;
+            failed = gateway_inspect(&cli->options, v, msg);
+        }
+        const unsigned asks_max = v->invitation.url[0] != '\0' ? LOST_ASKS_MAX : UNKNOWN_ASKS_MAX;
+        if (failed.code != STATUS_UNAVAILABLE || asks >= asks_max) {
+            return failed;
+        }
+        client_pause(c, ASK_AGAIN_MS);
+    }
+}
+
+/* Finds a URL that serves: that of --url, of the user's own login, or of the leader. */
+static struct status gateway_find(const struct cli *cli, struct client *c, struct invite *v,
+                                  struct errmsg *msg)
+{
+    const struct options *o = &cli->options;
+    struct web_file own = {.url = ""};
+    const struct context *k = NULL;
+    TRY(client_has_gateway(c) ? gateway_target_read(NULL, NULL, &own, msg)
+                              : context_find(cli->contexts, o->context, &k, msg));
+    (void)snprintf(v->trust, sizeof v->trust, "%s",
+                   o->ca != NULL ? o->ca
+                   : k != NULL   ? k->ca
+                                 : own.ca);
+    if (o->url != NULL) {
+        TRY(url_take("--url", o->url, v, msg));
+        return gateway_inspect(o, v, msg);
+    }
+    if (k != NULL) {
+        const struct status none = status_fail(msg, STATUS_UNAVAILABLE,
+                                               "the leader knows no URL of skep-web; start "
+                                               "skep-web, or give --url https://HOST:PORT");
+        return leaders_gateway_find(cli, c, v, none, msg);
+    }
+    TRY(url_take("your login's URL", own.url, v, msg));
+    const struct status s = gateway_inspect(o, v, msg);
+    return s.code == STATUS_UNAVAILABLE ? leaders_gateway_find(cli, c, v, s, msg) : s;
 }
 
 /* ---- The invitation ---- */
@@ -244,7 +281,6 @@ int verb_invite(struct cli *cli)
     }
     struct buffer text = {0}, install = {0};
     s = gateway_find(cli, c, &v, &msg);
-    s = status_is_ok(s) ? gateway_inspect(&cli->options, &v, &msg) : s;
     s = status_is_ok(s) ? install_format(&v, &install) : s;
     s = status_is_ok(s) ? token_put(cli, c, &v, &msg) : s;
     s = status_is_ok(s) ? invitation_format(&v.invitation, &text) : s;

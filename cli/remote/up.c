@@ -684,8 +684,11 @@ int up_finish(const struct up *u)
     for (size_t i = 0; i < u->hosts.count && code == CLI_DONE; i++) {
         const struct remote_host *h = remote_host_of(u->hosts.items[i]);
         if (h->setup.web_port != 0) {
-            rolling_say(u->known.cluster, "the dashboard and the API are at https://%s:%u",
-                        h->role_names[HOST_WEB], h->setup.web_port);
+            char own[UP_URL_BYTES];
+            (void)snprintf(own, sizeof own, "https://%s:%u", h->role_names[HOST_WEB],
+                           h->setup.web_port);
+            rolling_say(u->known.cluster, "the dashboard and the API are at %s",
+                        u->is_hostless || u->url[0] == '\0' ? own : u->url);
             if (up_is_one_machine(u)) {
                 rolling_say(u->known.cluster, "to give a colleague access, run skep invite NAME");
             }

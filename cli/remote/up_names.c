@@ -288,19 +288,19 @@ void up_names_remember(struct up *u)
 
 void up_names_tell(struct up *u)
 {
-    char url[UP_URL_BYTES];
-    if (u->url_before[0] == '\0') {
+    const char *url = u->url;
+    url_ask(u, u->url);
+    if (u->url_before[0] == '\0' || url[0] == '\0') {
         return;
     }
-    url_ask(u, url);
-    if (url[0] != '\0' && strcmp(url, u->url_before) != 0) {
+    if (strcmp(url, u->url_before) != 0) {
         rolling_say(u->known.cluster,
                     "invitations now have %s instead of %s, and function URLs may have changed too",
                     url, u->url_before);
     }
     struct names of_all;
     struct host_list host = {""};
-    if (!u->adds_gateway || url[0] == '\0' || !names_read(u, NULL, &of_all)) {
+    if (!u->adds_gateway || !names_read(u, NULL, &of_all)) {
         return;
     }
     host_list_add_authority(&host, url + strlen("https://"));

@@ -16,7 +16,8 @@ void up_names_remember(struct up *u);
 void up_names_certify(struct up *u);
 /* Deletes the names of a host that is about to be removed. */
 void up_names_forget(struct up *u, const struct remote_host *h);
-/* Says if the URL of invitations has changed, or if its name must lead to new gateways. */
+/* Sets u->url to the URL of invitations. Says if that has changed, or if its name must lead to new
+ * gateways. */
 void up_names_tell(struct up *u);
 
 #endif

@@ -34,9 +34,9 @@ struct up {
     const char *backups;  /* the cluster file's target; may be NULL */
     bool is_hostless;     /* no host was named, so this machine takes all roles */
     bool adds_gateway;
-    bool keeps_gateway_names;      /* the cluster file has the setting gateways.names */
-    char url_before[UP_URL_BYTES]; /* up_names.h; empty: there was none */
-    bool tests_always;             /* also when no host has changed */
+    bool keeps_gateway_names; /* the cluster file has the setting gateways.names */
+    char url_before[UP_URL_BYTES], url[UP_URL_BYTES]; /* up_names.h; may be empty */
+    bool tests_always;                                /* also when no host has changed */
     struct up_known known;
     struct survey survey;
     struct up_plan plan;

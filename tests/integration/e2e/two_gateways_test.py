@@ -142,6 +142,16 @@ class TwoGateways(ClusterCase):
             known = {saved["url"].removeprefix("https://"), *saved["gateways"].split()}
             self.assertLessEqual({f"127.0.0.1:{self.first_port}", self.second}, known)
 
+    def test_an_invitation_names_a_gateway_that_serves(self):
+        env = self.environment(SKEP_URL="", SKEP_TOKEN="", SKEP_CA="", SKEP_CONTEXTS="")
+        self.cluster.skep("login", self.cluster.rows("invite", "inviter", "--role", "root", "--in", "cluster")[0]["invitation"], env=env)
+        self.assertEqual(self.cluster.rows("invite", "early", env=env)[0]["url"], self.web["url"])
+        self.cluster.kill("w1")
+        self.addCleanup(wait_for, lambda: [row["state"] for row in self.cluster.rows("gateway", "list")] == ["ready"] * 2, "w1 is back")
+        self.addCleanup(self.cluster.restart, "w1")
+        self.assertEqual(self.cluster.rows("invite", "by.certificate")[0]["url"], f"https://{self.second}")
+        self.assertEqual(self.cluster.rows("invite", "by.login", env=env)[0]["url"], f"https://{self.second}")
+
     def test_only_a_valid_token_learns_the_list(self):
         for path in ("/api/v1/whoami", "/api/v1/status"):
             self.assertNotIn("skep-gateways", self.api.ask("GET", path, token="skep_" + "0" * 64).headers)
