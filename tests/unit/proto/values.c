@@ -77,7 +77,7 @@ static unsigned later_values(const char *type)
         const char *of, *kind;
     } rows[] = {SINCE_FIELDS(LATER_F, LATER_L)};
     /* SINCE_FIELDS does not list the fields of messages. */
-    unsigned count = strcmp(type, "instance_report") == 0 ? 11 : 0; /* from fetch_bytes on */
+    unsigned count = strcmp(type, "instance_report") == 0 ? 12 : 0; /* from fetch_bytes on */
     count += strcmp(type, "gpu_report") == 0 ? 2 : 0;               /* graphics, fix */
     count += strcmp(type, "attempt_report") == 0 ? 1 : 0;           /* lease_us */
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
