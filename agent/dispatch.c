@@ -739,6 +739,13 @@ static void gateway_list_take(struct agent *a, uint64_t peer, const struct messa
     core_take(a, peer, m);
 }
 
+static void open_port_list_take(struct agent *a, uint64_t peer, const struct message *m)
+{
+    if (is_leaders(a, peer, m) && !a->stopping) {
+        egress_ports_set(a->egress, m->open_port_list.text);
+    }
+}
+
 static void inventory_held_take(struct agent *a, uint64_t peer, const struct message *m)
 {
     if (is_leaders(a, peer, m)) {
@@ -778,6 +785,7 @@ static const struct route {
     {MESSAGE_METRICS_QUERY, metrics_query_take},
     {MESSAGE_INVENTORY_HELD, inventory_held_take},
     {MESSAGE_GATEWAY_LIST, gateway_list_take},
+    {MESSAGE_OPEN_PORT_LIST, open_port_list_take},
     {MESSAGE_DRILL, drill_take},
     {MESSAGE_LEAD, lead_take},
     {MESSAGE_REVOCATION, revocation_take},

@@ -66,6 +66,7 @@ static void beat(struct agent *a)
         .prefetches_count = prefetches_count,
         .gateways = a->gateways != NULL ? gateway_links_names(a->gateways) : "",
         .egress_why = egress_firewall(a->egress),
+        .open_ports = egress_ports_digest(a->egress),
         .results_kept = (uint32_t)(1 + stats.results_kept + stats.results_held),
     };
     agent_core_gvisor(a->core, gvisor_platform(a->gvisor), gvisor_why(a->gvisor));

@@ -14,11 +14,15 @@
 #include <string.h>
 #include <utlist.h>
 
+/* The digests of lists are odd, so the leader answers this value with its list. */
+enum { DIGEST_OF_NO_LIST = 2 };
+
 enum work_kind {
     WORK_ADD,
     WORK_REMOVE,
     WORK_ADOPT,
     WORK_SCHEDULERS,
+    WORK_PORTS,
     WORK_LOOKUP, /* of schedulers' names, once more */
     WORK_LOOK,   /* whether somebody has changed the rules */
     WORK_WATCH,
@@ -35,6 +39,8 @@ struct work {
     enum work_kind kind;
     char id[ID_STRING_BYTES];
     int netns_fd; /* -1: none */
+    struct name space;
+    struct buffer ports;
     char **texts; /* rules, or addresses */
     size_t count;
     bool looked_up;
@@ -58,7 +64,8 @@ struct egress {
     bool off;           /* by configuration: instances of a former agent may have networks */
     struct work *queue; /* in the order in which it was asked for; until it is done */
     struct egress_stats stats;
-    char **schedulers; /* that cells are kept from */
+    uint64_t ports_digest; /* of the list that is in force, or queued */
+    char **schedulers;     /* that cells are kept from */
     size_t schedulers_count;
     uint64_t again_ms;    /* between two looks at names that are not known; 0: all are */
     uint64_t again_at_ms; /* all are looked up again */
@@ -112,6 +119,7 @@ static void work_free(struct work *w)
 {
     texts_free(w->texts, w->count);
     cleanup_close(&w->netns_fd);
+    buffer_close(&w->ports);
     mem_free(w);
 }
 
@@ -132,8 +140,14 @@ static void on_work(uv_work_t *running)
     struct work *w = running->data;
     struct egress *e = w->egress;
     switch (w->kind) {
-    case WORK_ADD:
-        w->status = egress_host_add(e->host, w->id, w->netns_fd, w->texts, w->count, &w->msg);
+    case WORK_ADD: {
+        const struct egress_request request = {
+            .netns_fd = w->netns_fd, .space = w->space, .rules = w->texts, .count = w->count};
+        w->status = egress_host_add(e->host, w->id, &request, &w->msg);
+        break;
+    }
+    case WORK_PORTS:
+        w->status = egress_host_ports(e->host, bytes_of(w->ports.data, w->ports.size), &w->msg);
         break;
     case WORK_REMOVE:
         w->status = egress_host_remove(e->host, w->id, &w->msg);
@@ -235,6 +249,8 @@ static void work_tell(struct egress *e, const struct work *w)
         if (w->looked_up && w->status.code == STATUS_UNAVAILABLE) {
             return; /* it was told the first time */
         }
+    } else if (w->kind == WORK_PORTS && !good) {
+        e->ports_digest = DIGEST_OF_NO_LIST;
     } else if (w->kind == WORK_PROBE) {
         probe_take(e, w);
         return;
@@ -404,6 +420,7 @@ struct status egress_open(struct egress **out, uv_loop_t *loop, const char *data
         mem_free(e);
         return s;
     }
+    e->ports_digest = egress_host_ports_load(e->host);
     e->off = network->off;
     if (network->off) {
         (void)status_fail(&e->why_not, STATUS_UNSUPPORTED, "network.egress is off on this node");
@@ -457,6 +474,7 @@ static struct status wish_copy(struct work *w, const struct egress_wish *wish, s
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     w->count = wish->count;
+    qname_namespace(wish->function, &w->space);
     if (wish->netns_fd >= 0) {
         w->netns_fd = fcntl(wish->netns_fd, F_DUPFD_CLOEXEC, 0);
         return w->netns_fd >= 0
@@ -630,6 +648,29 @@ void egress_schedulers(struct egress *e, const char *const *addresses, size_t co
         e->schedulers = NULL;
         e->schedulers_count = 0;
     }
+}
+
+void egress_ports_set(struct egress *e, struct bytes list)
+{
+    const uint64_t digest = open_ports_digest(list);
+    if (digest == e->ports_digest || e->closed != NULL) {
+        return;
+    }
+    struct work *w = work_new(WORK_PORTS, "");
+    if (w == NULL) {
+        return; /* The leader answers the next heartbeat with the list again. */
+    }
+    if (!status_is_ok(buffer_append(&w->ports, list.data, list.size))) {
+        work_free(w);
+        return;
+    }
+    e->ports_digest = digest;
+    work_put(e, w);
+}
+
+uint64_t egress_ports_digest(const struct egress *e)
+{
+    return e->ports_digest;
 }
 
 void egress_tick(struct egress *e, uint64_t now_ms)

@@ -52,6 +52,7 @@ void egress_retry(struct egress *e);
 
 struct egress_wish {
     int netns_fd; /* the namespace that the instance's cell has already, or -1; borrowed */
+    const char *function;
     const struct text *rules;
     size_t count;
 };
@@ -76,6 +77,10 @@ void egress_sweep(struct egress *e, bool (*alive)(void *arg, struct id128 instan
  * EGRESS_AGAIN_MS, then twice as long each time. */
 enum { EGRESS_AGAIN_MS = 2000, EGRESS_AGAIN_MS_MAX = 64000 };
 void egress_schedulers(struct egress *e, const char *const *addresses, size_t count);
+/* Replaces the open ports (open_ports.h), also for running instances. */
+void egress_ports_set(struct egress *e, struct bytes list);
+/* Identifies the list of open ports, for heartbeats. */
+uint64_t egress_ports_digest(const struct egress *e);
 /* Looks after the rules and the machine's forwarding, and looks scheduler names up again when that
  * is due. Call it with each heartbeat; a change of the rules by others is seen at once. now_ms is
  * uv_now's. */

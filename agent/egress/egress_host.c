@@ -87,6 +87,7 @@ void egress_host_close(struct egress_host *h)
 {
     if (h != NULL) {
         nft_watch_close(h->watch);
+        open_ports_close(&h->open);
         (void)pthread_mutex_destroy(&h->lock);
         mem_free(h);
     }
@@ -116,6 +117,7 @@ static struct egress_table table_of(const struct egress_host *h)
         .asked = h->asked.former,
         .asked_count = h->asked.count,
         .only_cells = !forwarding_is_for_all(),
+        .open = h->open,
     };
 }
 
@@ -130,6 +132,7 @@ static struct status change(struct egress_host *h, struct buffer *text, struct s
 
 struct all {
     const struct egress_host *host;
+    const struct egress_table *table;
     struct buffer text;
     struct status status;
 };
@@ -140,8 +143,7 @@ static void all_put(void *arg, const char *id)
     struct egress_cell cell;
     bool leaves = a->host->leaving != NULL && strcmp(a->host->leaving, id) == 0;
     if (status_is_ok(a->status) && !leaves && egress_cell_find(a->host, id, &cell)) {
-        a->status = egress_cell_text(a->host->table, a->host->network, &cell.place, cell.rules,
-                                     cell.count, &a->text);
+        a->status = egress_cell_text(a->table, &cell, &a->text);
     }
 }
 
@@ -150,7 +152,7 @@ static void all_put(void *arg, const char *id)
 static struct status all_apply(struct egress_host *h, struct errmsg *msg)
 {
     const struct egress_table t = table_of(h);
-    struct all all = {.host = h};
+    struct all all = {.host = h, .table = &t};
     if (h->watch != NULL) {
         (void)nft_watch_take(h->watch); /* whatever it was, it is over */
     }
@@ -206,13 +208,12 @@ struct status egress_table_make(struct egress_host *h, struct errmsg *msg)
 }
 
 struct status egress_rules_make(struct egress_host *h, const char *id,
-                                const struct egress_place *place, const struct wish *wish,
-                                struct errmsg *msg)
+                                const struct egress_cell *cell, struct errmsg *msg)
 {
     char path[EGRESS_PATH_BYTES_MAX];
     struct buffer text = {0};
-    struct status made =
-        egress_cell_text(h->table, h->network, place, wish->rules, wish->count, &text);
+    const struct egress_table t = table_of(h);
+    struct status made = egress_cell_text(&t, cell, &text);
     egress_path_of(h, id, ".nft", path);
     (void)pthread_mutex_lock(&h->lock);
     struct status s =
@@ -337,6 +338,53 @@ struct status egress_host_schedulers(struct egress_host *h, char *const *address
         connections_judge(h);
     }
     return known;
+}
+
+/* ---- Open ports ---- */
+
+#define OPEN_PORTS_FILE "open_ports"
+
+uint64_t egress_host_ports_load(struct egress_host *h)
+{
+    char path[EGRESS_PATH_BYTES_MAX];
+    egress_path_of(h, OPEN_PORTS_FILE, "", path);
+    AUTO_CLOSE int fd = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+    struct buffer text = {0};
+    struct bytes loaded = {0};
+    if (fd >= 0 && file_read_all(fd, OPEN_PORTS_BYTES_MAX, &text) &&
+        status_is_ok(open_ports_parse(bytes_of(text.data, text.size), &h->open, NULL))) {
+        loaded = bytes_of(text.data, text.size);
+    }
+    const uint64_t digest = open_ports_digest(loaded);
+    buffer_close(&text);
+    return digest;
+}
+
+/* Without a file, the next agent opens nothing until its leader sends the list. */
+static void ports_store(const struct egress_host *h, struct bytes text)
+{
+    char path[EGRESS_PATH_BYTES_MAX];
+    struct errmsg msg = {{0}};
+    egress_path_of(h, OPEN_PORTS_FILE, "", path);
+    if (!status_is_ok(file_replace(path, 0600, text, &msg))) {
+        (void)unlink(path);
+        LOG_WARN("cannot store the list of open ports", LOG_STR("why", msg.text));
+    }
+}
+
+struct status egress_host_ports(struct egress_host *h, struct bytes text, struct errmsg *msg)
+{
+    struct open_ports ports;
+    TRY(open_ports_parse(text, &ports, msg));
+    open_ports_close(&h->open);
+    h->open = ports;
+    ports_store(h, text);
+    if (!h->has_table) {
+        return status_ok();
+    }
+    TRY(table_again(h, msg));
+    connections_judge(h);
+    return status_ok();
 }
 
 /* ---- All of them ---- */
@@ -555,23 +603,22 @@ struct status egress_host_clear(const char *data, struct errmsg *msg)
 static struct status probe_inside(void *arg, struct errmsg *msg)
 {
     const struct egress_host *h = arg;
-    struct egress_place place;
-    struct egress_rule rule;
+    struct egress_cell cell = {.count = 1};
     struct rtnl *r;
-    TRY(egress_rule_parse("192.0.2.1/32:443/tcp", &rule, msg));
+    TRY(egress_rule_parse("192.0.2.1/32:443/tcp", &cell.rules[0], msg));
     const struct egress_table t = table_of(h);
     struct buffer table = {0};
     struct status s = apply(&table, egress_table_text(&t, &table), msg);
     buffer_close(&table);
     TRY(s);
-    egress_place_of(h->network, 0, &place);
+    egress_place_of(h->network, 0, &cell.place);
     struct buffer text = {0};
-    s = apply(&text, egress_cell_text(h->table, h->network, &place, &rule, 1, &text), msg);
+    s = apply(&text, egress_cell_text(&t, &cell, &text), msg);
     buffer_close(&text);
     TRY(s);
     TRY(rtnl_open(&r, msg));
     AUTO_CLOSE int ns = open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC);
-    s = rtnl_veth_add(r, place.link, CELL_LINK, ns, msg);
+    s = rtnl_veth_add(r, cell.place.link, CELL_LINK, ns, msg);
     rtnl_close(r);
     return s;
 }

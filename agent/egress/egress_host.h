@@ -5,6 +5,7 @@
  *     DATA/netns/ID.nft         its rules, should somebody flush them
  *     DATA/netns/resolv.conf    for cells, where there is a resolver
  *     DATA/netns/asked          where running cells were told to ask for names before
+ *     DATA/netns/open_ports     the leader's last list, which holds while there is no leader
  *     DATA/netns/table          the table's name, while there is one
  *
  * Which pair belongs to a namespace is read from the hardware address inside, which holds the IPv4
@@ -58,12 +59,26 @@ NODISCARD struct status egress_host_schedulers(struct egress_host *h, char *cons
                                                size_t count, const struct shield_found *found,
                                                struct errmsg *msg);
 
-/* Makes an instance's network; rules are canonical texts; netns_fd is the namespace that its cell
- * has already, or -1. Nothing is left on failure. UNSUPPORTED
+/* Takes over the open ports of a former agent, and returns their digest. Call it once, before any
+ * rules are made. */
+uint64_t egress_host_ports_load(struct egress_host *h);
+/* Replaces the open ports (open_ports.h), also for running cells and their connections. INVALID,
+ * LIMIT, NOMEM, IO. */
+NODISCARD struct status egress_host_ports(struct egress_host *h, struct bytes text,
+                                          struct errmsg *msg);
+
+struct egress_request {
+    int netns_fd; /* the network namespace that the cell has already, or -1 */
+    struct name space;
+    char *const *rules; /* canonical texts */
+    size_t count;
+};
+
+/* Makes an instance's network. Nothing is left on failure. UNSUPPORTED
  * (an IPv6 rule where nothing forwards IPv6), LIMIT (the address range is used up), INVALID,
  * EXISTS, IO, NOMEM. */
-NODISCARD struct status egress_host_add(struct egress_host *h, const char *id, int netns_fd,
-                                        char *const *rules, size_t count, struct errmsg *msg);
+NODISCARD struct status egress_host_add(struct egress_host *h, const char *id,
+                                        const struct egress_request *request, struct errmsg *msg);
 /* Removes an instance's network, and the kernel's entries of its connections. A missing network is
  * fine. IO. */
 NODISCARD struct status egress_host_remove(struct egress_host *h, const char *id,

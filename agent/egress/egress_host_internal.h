@@ -15,6 +15,7 @@ struct egress_host {
     const struct config_network *network;
     struct shield refused;
     struct nameservers asked;
+    struct open_ports open;
     uint32_t next_slot;
     _Atomic bool has_table; /* or is to have one */
     bool forwards;          /* links were told so, while only_cells */
@@ -27,13 +28,6 @@ struct egress_host {
     const char *leaving;     /* the instance whose network is being removed; or NULL */
 };
 
-/* An instance's parsed rules. */
-struct wish {
-    struct egress_rule rules[MANIFEST_EGRESS_MAX];
-    size_t count;
-    bool v6;
-};
-
 /* ---- egress_host.c ---- */
 void egress_path_of(const struct egress_host *h, const char *name, const char *suffix,
                     char out[EGRESS_PATH_BYTES_MAX]);
@@ -41,8 +35,7 @@ void egress_path_of(const struct egress_host *h, const char *name, const char *s
 struct status egress_table_make(struct egress_host *h, struct errmsg *msg);
 /* Stores an instance's rules in its file, and adds them to the table. */
 struct status egress_rules_make(struct egress_host *h, const char *id,
-                                const struct egress_place *place, const struct wish *wish,
-                                struct errmsg *msg);
+                                const struct egress_cell *cell, struct errmsg *msg);
 struct status egress_pair_rules_remove(struct egress_host *h, const struct egress_place *place,
                                        struct errmsg *msg);
 /* Names the instance whose rules a rebuild of the table leaves out, or none with NULL. */

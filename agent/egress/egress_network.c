@@ -135,17 +135,24 @@ static struct status pair_fill(struct rtnl *r, int ns, const struct inside *in, 
     return netns_run(ns, inside_make, (void *)(uintptr_t)in, msg);
 }
 
-static struct status wish_read(const struct egress_host *h, char *const *rules, size_t count,
+/* An instance's parsed rules. */
+struct wish {
+    struct egress_cell cell; /* without a place yet */
+    bool v6;
+};
+
+static struct status wish_read(const struct egress_host *h, const struct egress_request *request,
                                struct wish *out, struct errmsg *msg)
 {
-    if (count > MANIFEST_EGRESS_MAX) {
+    if (request->count > MANIFEST_EGRESS_MAX) {
         return status_fail(msg, STATUS_LIMIT, "network.egress: more than %d rules",
                            MANIFEST_EGRESS_MAX);
     }
-    *out = (struct wish){.count = count, .v6 = h->network->has_resolver && h->network->resolver.v6};
-    for (size_t i = 0; i < count; i++) {
-        TRY(egress_rule_parse(rules[i], &out->rules[i], msg));
-        out->v6 = out->v6 || out->rules[i].to.v6;
+    *out = (struct wish){.cell = {.space = request->space, .count = request->count},
+                         .v6 = h->network->has_resolver && h->network->resolver.v6};
+    for (size_t i = 0; i < request->count; i++) {
+        TRY(egress_rule_parse(request->rules[i], &out->cell.rules[i], msg));
+        out->v6 = out->v6 || out->cell.rules[i].to.v6;
     }
     if (out->v6 && !forwarding_has_v6()) {
         return status_fail(msg, STATUS_UNSUPPORTED,
@@ -165,7 +172,9 @@ static struct status network_make(struct egress_host *h, struct rtnl *r, int ns,
     const struct inside in = {.place = &place, .v6 = wish->v6};
     struct status s = pair_fill(r, ns, &in, msg);
     if (status_is_ok(s)) {
-        s = egress_rules_make(h, id, &place, wish, msg);
+        struct egress_cell cell = wish->cell;
+        cell.place = place;
+        s = egress_rules_make(h, id, &cell, msg);
     }
     if (status_is_ok(s)) {
         s = rtnl_link_up(r, place.link, msg);
@@ -176,17 +185,17 @@ static struct status network_make(struct egress_host *h, struct rtnl *r, int ns,
     return s;
 }
 
-struct status egress_host_add(struct egress_host *h, const char *id, int netns_fd,
-                              char *const *rules, size_t count, struct errmsg *msg)
+struct status egress_host_add(struct egress_host *h, const char *id,
+                              const struct egress_request *request, struct errmsg *msg)
 {
     struct wish wish;
     char path[EGRESS_PATH_BYTES_MAX];
     AUTO_CLOSE int ns = -1;
     struct rtnl *r = NULL;
-    TRY(wish_read(h, rules, count, &wish, msg));
+    TRY(wish_read(h, request, &wish, msg));
     TRY(egress_table_make(h, msg));
     egress_path_of(h, id, "", path);
-    TRY(netns_fd >= 0 ? netns_bind(netns_fd, path, msg) : netns_make(path, msg));
+    TRY(request->netns_fd >= 0 ? netns_bind(request->netns_fd, path, msg) : netns_make(path, msg));
     struct status s = netns_open(path, &ns, msg);
     if (status_is_ok(s)) {
         s = rtnl_open(&r, msg);

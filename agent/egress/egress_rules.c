@@ -167,6 +167,7 @@ static void put_sets(struct writer *w, const struct egress_table *t)
     PUT(w, "add set inet %s links { type ifname; }", w->table);
     PUT(w, "add map inet %s from_cells { type ifname : verdict; }", w->table);
     PUT(w, "add map inet %s to_cells { type ifname : verdict; }", w->table);
+    PUT(w, "add map inet %s to_node { type ifname : verdict; }", w->table);
     put_refused(w, t);
 }
 
@@ -252,6 +253,7 @@ static void put_chains(struct writer *w, const struct egress_table *t)
             w->table, family_of(&t->network->resolver), resolver,
             egress_resolves(t->network, false) ? "accept" : "iifname vmap @from_cells");
     }
+    PUT(w, "add rule inet %s input iifname vmap @to_node", w->table);
     PUT(w, "add rule inet %s input iifname @links goto refuse", w->table);
     put_chain(w, "output", " { type filter hook output priority 0; policy accept; }");
     PUT(w, "add rule inet %s output oifname @links " NEIGHBOURS, w->table);
@@ -403,16 +405,71 @@ static void put_cell_chains(struct writer *w, const char *link)
     }
 }
 
-struct status egress_cell_text(const char *table, const struct config_network *network,
-                               const struct egress_place *place, const struct egress_rule *rules,
-                               size_t count, struct buffer *out)
+/* Both the operator and the function's own rules must allow the port. */
+static bool is_open_to(const struct open_port *port, const struct egress_cell *cell)
 {
+    if (strcmp(port->space.text, cell->space.text) != 0) {
+        return false;
+    }
+    for (size_t i = 0; i < cell->count; i++) {
+        if (egress_rule_opens(&cell->rules[i], &port->rule.to, port->rule.port_first,
+                              port->rule.udp)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The chain i_LINK passes packets for this machine on to the cell's chain, which has the limits. */
+static void put_input_chain(struct writer *w, const char *link)
+{
+    PUT(w, "add chain inet %s i_%s", w->table, link);
+    PUT(w, "flush chain inet %s i_%s", w->table, link);
+    PUT(w, "add element inet %s to_node { \"%s\" : jump i_%s }", w->table, link, link);
+}
+
+/* The original destination counts, since the host may redirect the port to a container. */
+static void put_open_ports(struct writer *w, const struct open_ports *open,
+                           const struct egress_cell *cell)
+{
+    const char *link = cell->place.link;
+    bool has_input_chain = false;
+    for (size_t i = 0; i < open->count; i++) {
+        if (!is_open_to(&open->all[i], cell)) {
+            continue;
+        }
+        if (!has_input_chain) {
+            put_input_chain(w, link);
+            has_input_chain = true;
+        }
+        const struct egress_rule *r = &open->all[i].rule;
+        const char *protocol = r->udp ? "udp" : "tcp";
+        char address[IP_RANGE_BYTES];
+        put_address(address, &r->to);
+        PUT(w, "add rule inet %s i_%s %s daddr %s %s dport %u goto c_%s", w->table, link,
+            family_of(&r->to), address, protocol, r->port_first, link);
+        PUT(w,
+            "add rule inet %s c_%s ct original %s daddr %s meta l4proto %s ct original proto-dst "
+            "%u goto n_%s",
+            w->table, link, family_of(&r->to), address, protocol, r->port_first, link);
+    }
+}
+
+#define SPACE_START "# namespace "
+
+struct status egress_cell_text(const struct egress_table *t, const struct egress_cell *cell,
+                               struct buffer *out)
+{
+    const char *table = t->name;
+    const struct config_network *network = t->network;
+    const struct egress_place *place = &cell->place;
     struct writer w = {.out = out, .table = table, .status = status_ok()};
     const char *link = place->link;
     char cell4[IP_RANGE_BYTES];
     char cell6[IP_RANGE_BYTES];
     put_address(cell4, &place->cell4);
     put_address(cell6, &place->cell6);
+    PUT(&w, SPACE_START "%s", cell->space.text);
     put_cell_chains(&w, link);
     PUT(&w, "add rule inet %s n_%s ct count over %u goto refuse", table, link,
         network->connections);
@@ -422,10 +479,11 @@ struct status egress_cell_text(const char *table, const struct config_network *n
     put_limit(&w, network, 'c', link);
     PUT(&w, "add rule inet %s c_%s ct state established,related accept", table, link);
     PUT(&w, "add rule inet %s c_%s ct state != new drop", table, link);
-    put_names(&w, network, link, has_internet(rules, count));
+    put_names(&w, network, link, has_internet(cell->rules, cell->count));
+    put_open_ports(&w, &t->open, cell);
     /* Somebody else's rule has sent it elsewhere than where the cell wanted. */
     PUT(&w, "add rule inet %s c_%s ct status dnat goto refuse", table, link);
-    put_new(&w, link, rules, count);
+    put_new(&w, link, cell->rules, cell->count);
     put_limit(&w, network, 'r', link);
     PUT(&w, "add rule inet %s r_%s ct state established,related accept", table, link);
     PUT(&w, "add rule inet %s r_%s drop", table, link);
@@ -436,12 +494,14 @@ struct status egress_cell_text(const char *table, const struct config_network *n
 struct status egress_cell_remove_text(const char *table, const struct egress_place *place,
                                       struct buffer *out)
 {
-    static const char kinds[] = {'c', 'n', 'r'};
+    static const char kinds[] = {'i', 'c', 'n', 'r'};
     struct writer w = {.out = out, .table = table, .status = status_ok()};
     /* Added first, so that what is not there is no error. */
     put_cell_chains(&w, place->link);
     put_elements(&w, "add", place);
     put_elements(&w, "delete", place);
+    put_input_chain(&w, place->link);
+    PUT(&w, "delete element inet %s to_node { \"%s\" }", table, place->link);
     for (size_t i = 0; i < sizeof kinds; i++) {
         PUT(&w, "delete chain inet %s %c_%s", table, kinds[i], place->link);
     }
@@ -506,6 +566,13 @@ static void read_line(const char *line, struct egress_cell *out)
 {
     char link[EGRESS_LINK_BYTES];
     int at = 0;
+    if (strncmp(line, SPACE_START, strlen(SPACE_START)) == 0) {
+        const char *space = line + strlen(SPACE_START);
+        if (!status_is_ok(name_parse("the namespace", space, strlen(space), &out->space, NULL))) {
+            out->space = (struct name){0};
+        }
+        return;
+    }
     if (sscanf(line, "add rule inet %*s c_%15s %n", link, &at) != 1 || at == 0 ||
         read_own(line + at, &out->place)) {
         return;
@@ -581,6 +648,13 @@ bool egress_allows(const struct egress_table *t, const struct egress_cell *cell,
     if (target->port == 53) {
         return egress_resolves(t->network, has_internet(cell->rules, cell->count)) &&
                is_asked(t, &target->to);
+    }
+    for (size_t i = 0; i < t->open.count; i++) {
+        const struct open_port *port = &t->open.all[i];
+        if (is_open_to(port, cell) &&
+            egress_rule_opens(&port->rule, &target->to, target->port, target->udp)) {
+            return true;
+        }
     }
     if (target->redirected || is_refused(t, &target->to)) {
         return false;

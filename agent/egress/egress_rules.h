@@ -2,7 +2,8 @@
  *
  *     forward   from a cell's link -> its chain: limits, established, refused ranges, its rules;
  *               to a cell's link -> established only
- *     input     nothing from cells but questions to a resolver on this machine
+ *     input     nothing from cells but questions to a resolver on this machine, and connections
+ *               to the ports that are open to a cell's namespace
  *     output    nothing to cells but answers
  *     pre       questions to a resolver at a link-local address get there
  *     post      their addresses are masqueraded
@@ -17,6 +18,7 @@
 #include "common/config/config.h"
 #include "common/function/egress_rule.h"
 #include "common/function/manifest_limits.h"
+#include "common/function/open_ports.h"
 
 enum {
     EGRESS_LINK_BYTES = 16,
@@ -65,6 +67,7 @@ struct egress_table {
     const struct ip_range *asked; /* where running cells ask for names: the resolver is there now */
     size_t asked_count;
     bool only_cells; /* this machine forwards for cells alone */
+    struct open_ports open;
 };
 /* Writes the text of the table. NOMEM. */
 NODISCARD struct status egress_table_text(const struct egress_table *t, struct buffer *out);
@@ -73,20 +76,20 @@ NODISCARD struct status egress_table_remove_text(const char *table, struct buffe
  * removed: all rules of many cells take the kernel a second. */
 void egress_shut_text(const char *table, char out[EGRESS_SHUT_BYTES]);
 
-/* Writes the text of one cell's chain: what the cell may reach. NOMEM. */
-NODISCARD struct status egress_cell_text(const char *table, const struct config_network *network,
-                                         const struct egress_place *place,
-                                         const struct egress_rule *rules, size_t count,
-                                         struct buffer *out);
-NODISCARD struct status egress_cell_remove_text(const char *table, const struct egress_place *place,
-                                                struct buffer *out);
-
-/* What a cell's text was made of. */
+/* What a cell's text is made of. */
 struct egress_cell {
-    struct egress_place place; /* without the host's addresses */
+    struct egress_place place; /* egress_cell_read leaves out the host's addresses */
+    struct name space;         /* empty if an older agent has started the cell */
     struct egress_rule rules[MANIFEST_EGRESS_MAX];
     size_t count;
 };
+
+/* Writes the text of one cell's chain: what the cell may reach. NOMEM. */
+NODISCARD struct status egress_cell_text(const struct egress_table *t,
+                                         const struct egress_cell *cell, struct buffer *out);
+NODISCARD struct status egress_cell_remove_text(const char *table, const struct egress_place *place,
+                                                struct buffer *out);
+
 /* Reads what egress_cell_text wrote, now or in an older version. INVALID when the text does not
  * say whose it is; a rule that is none is left out, and so opens nothing. */
 NODISCARD struct status egress_cell_read(struct bytes text, struct egress_cell *out,

@@ -75,8 +75,10 @@ static struct status net_begin(struct instance *i, const struct function_spec *s
     }
     i->net_wait = (struct egress_wait){.done = on_net, .data = i};
     AUTO_CLOSE int netns_fd = prewarmed_cell_netns(&i->blank);
-    const struct egress_wish wish = {
-        .netns_fd = netns_fd, .rules = spec->egress, .count = spec->egress_count};
+    const struct egress_wish wish = {.netns_fd = netns_fd,
+                                     .function = spec->name,
+                                     .rules = spec->egress,
+                                     .count = spec->egress_count};
     TRY(egress_add(i->table->config.egress, i->id, &wish, &i->net_wait, msg));
     i->net_waiting = true;
     i->has_net = true;

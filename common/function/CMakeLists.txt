@@ -3,6 +3,7 @@ skep_library(skep_function
   SOURCES
     cron.c
     egress_rule.c
+    open_ports.c
     gpu_names.c
     image_ref.c
     labels.c

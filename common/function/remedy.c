@@ -45,6 +45,9 @@ static const struct remedy {
      .signs = {"failure in name resolution", "Name or service not known", "etwork is unreachable",
                "Could not resolve host", "unable to resolve host", "EAI_AGAIN", "ENOTFOUND",
                "ENETUNREACH", "UnknownHostException", "dial tcp: lookup"}},
+    {.advice = "check network.egress; a port of a node must also be in the namespace's egress "
+               "setting",
+     .signs = {"o route to host", "EHOSTUNREACH"}},
     {.advice = SHM,
      .context = "o space left on device",
      .signs = {"shm", "shared memory", "</torch_", "/psm_"}},

@@ -25,6 +25,12 @@ static struct port_range range_of(const struct catalog *k)
     return status_is_ok(port_range_parse(text, &range, NULL)) ? range : (struct port_range){0};
 }
 
+bool function_ports_include(const struct catalog *k, uint32_t port)
+{
+    const struct port_range range = range_of(k);
+    return port >= range.first && port - range.first < range.count;
+}
+
 /* Any stored revision counts, since an earlier revision or a canary may serve. */
 bool function_is_confidential(const struct catalog *k, const struct catalog_function *f)
 {

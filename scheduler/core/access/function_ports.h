@@ -34,6 +34,8 @@ void function_ports_alert(struct core *c, struct core_time now);
 bool function_is_confidential(const struct catalog *k, const struct catalog_function *f);
 /* Returns the port on which gateways without a domain serve the function; 0: there is none. */
 uint32_t function_port(const struct catalog *k, const struct catalog_function *f);
+/* Whether the port lies in the range for web functions. */
+bool function_ports_include(const struct catalog *k, uint32_t port);
 bool function_port_is_on_trial(const struct core *c, const char *function);
 /* For a function without a URL: OK if it is about to get a port. Otherwise msg has the reason and
  * the remedy. */

@@ -25,6 +25,7 @@
 #include "scheduler/core/model/namespace_states.h"
 #include "scheduler/core/model/upgrade.h"
 #include "scheduler/core/model/usage.h"
+#include "scheduler/core/nodes/host_ports.h"
 #include "scheduler/core/scaling/allocation.h"
 #include "scheduler/core/scaling/fair_share.h"
 
@@ -137,6 +138,7 @@ struct core {
     uint64_t routes_news_us;      /* gateway_routes.c, like the next */
     struct name routes_swept;
     struct function_ports ports;
+    struct host_ports host_ports;
     struct fleet *fleet;
     enum fleet_policy policy;
     uint64_t fleet_changes; /* of nodes, and of what is held on them */

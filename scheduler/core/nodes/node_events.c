@@ -467,6 +467,7 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
     (void)snprintf(n->egress_why, sizeof n->egress_why, "%s",
                    m->heartbeat.egress_why == NULL ? "" : m->heartbeat.egress_why);
     gateway_routes_tell_node(c, now, n);
+    host_ports_heartbeat(c, now, n);
     send_reply(c, peer, m->request, STATUS_OK, "");
     if (returns || gained || (node_starts_cells(n) && !started) || (has && !had) ||
         (node_encrypts(n) && !encrypted)) {

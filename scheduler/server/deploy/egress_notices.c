@@ -2,6 +2,8 @@
 
 #include "common/function/egress_rule.h"
 #include "common/function/manifest_limits.h"
+#include "scheduler/core/nodes/host_ports.h"
+#include "scheduler/state/egress_ceiling.h"
 
 #include <arpa/inet.h>
 #include <ifaddrs.h>
@@ -52,6 +54,33 @@ static bool is_of_cluster(const struct server *s, const struct ip_range *r)
     return found || (local && is_of_this_machine(r));
 }
 
+static void notice_write(const struct server *s, const char *function,
+                         const struct egress_rule *rule, char out[ERRMSG_BYTES_MAX])
+{
+    char blocked[EGRESS_RULE_BYTES];
+    egress_rule_format(rule, blocked);
+    if (host_port_is_own(s->core, rule->port_first)) {
+        (void)snprintf(out, ERRMSG_BYTES_MAX,
+                       "network.egress %s names a node or scheduler, and a port that Skep uses and "
+                       "never opens; to call other functions, name them in calls: and use import "
+                       "skep",
+                       blocked);
+        return;
+    }
+    struct egress_rule exact = *rule;
+    char wanted[EGRESS_RULE_BYTES];
+    struct name space;
+    exact.port_last = exact.port_first;
+    egress_rule_format(&exact, wanted);
+    qname_namespace(function, &space);
+    const struct egress_ceiling ceiling = egress_ceiling_of(core_catalog(s->core), function, NULL);
+    (void)snprintf(out, ERRMSG_BYTES_MAX,
+                   "network.egress %s names a node or scheduler, whose ports are closed to "
+                   "functions; an operator can open this port: skep setting set " NAMESPACE_SETTINGS
+                   "%s." EGRESS_WORD " \"%s, %s\"",
+                   blocked, space.text, egress_ceiling_default(&ceiling), wanted);
+}
+
 void egress_notices_send(struct server *s, struct session *to, const struct message *deploy)
 {
     const struct function_spec *spec = deploy->deploy.spec;
@@ -63,12 +92,11 @@ void egress_notices_send(struct server *s, struct session *to, const struct mess
             rule.to.bits != (rule.to.v6 ? IP_V6_BITS : IP_V4_BITS) || !is_of_cluster(s, &rule.to)) {
             continue;
         }
+        if (host_port_is_open(s->core, spec->name, &rule)) {
+            continue;
+        }
         char text[ERRMSG_BYTES_MAX];
-        (void)snprintf(text, sizeof text,
-                       "network.egress %s names a node or scheduler, and a function reaches "
-                       "neither its own node nor a scheduler; to call other functions, name them "
-                       "in calls: and use import skep",
-                       spec->egress[i].text);
+        notice_write(s, spec->name, &rule, text);
         /* skep-web finds the caller by the request's number. */
         const struct message notice = {.type = MESSAGE_NOTICE,
                                        .request = to->carrier != NULL ? deploy->request : 0,

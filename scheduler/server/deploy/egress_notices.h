@@ -1,4 +1,4 @@
-/* Warns a deployer of egress rules for the cluster's own addresses, which agents always block.
+/* Warns a deployer of egress rules for the cluster's own addresses, which agents block.
  *
  * Thread: the loop's. */
 #ifndef SCHEDULER_SERVER_DEPLOY_EGRESS_NOTICES_H

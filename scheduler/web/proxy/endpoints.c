@@ -622,6 +622,14 @@ void endpoints_certificate_changed(struct endpoints *e)
     route_follower_announce(&e->follower);
 }
 
+static uint32_t acme_port_of(const struct web_config *c)
+{
+    if (c->acme_listen == NULL) {
+        return 0;
+    }
+    return (uint32_t)strtoul(strrchr(c->acme_listen, ':') + 1, NULL, 10);
+}
+
 struct status endpoints_start(struct endpoints *e, uint16_t port, struct errmsg *msg)
 {
     const struct web_config *c = e->config;
@@ -636,6 +644,8 @@ struct status endpoints_start(struct endpoints *e, uint16_t port, struct errmsg 
         (struct web_gateway){.domain = c->functions_domain != NULL ? c->functions_domain : "",
                              .port = c->functions_port != 0 ? c->functions_port : port,
                              .local_port = local_port,
+                             .http_port = port,
+                             .acme_port = acme_port_of(c),
                              .follows_setting = true,
                              .serves_ports = true,
                              .reports_stalls = true,

@@ -258,7 +258,8 @@ static void ipv6_needs_a_node_that_forwards_it(void **state)
     (void)state;
     char rule[] = "[fd00:77::2]/128:4430/tcp";
     char *rules[] = {rule};
-    struct status s = egress_host_add(host, ID_A, -1, rules, 1, NULL);
+    struct status s = egress_host_add(
+        host, ID_A, &(struct egress_request){.netns_fd = -1, .rules = rules, .count = 1}, NULL);
     assert_int_equal(s.code, STATUS_UNSUPPORTED);
     assert_int_equal(links(), 0);
     setting("/proc/sys/net/ipv6/conf/all/forwarding", "1");
@@ -280,7 +281,8 @@ static void a_used_up_range_is_said_and_leaves_nothing(void **state)
     /* Another agent of this machine has the other place. */
     OK(rtnl_veth_add(r, "skep64400002", "eth9", world_ns, msg));
     struct errmsg why = {{0}};
-    struct status s = egress_host_add(host, ID_B, -1, rules, 1, &why);
+    struct status s = egress_host_add(
+        host, ID_B, &(struct egress_request){.netns_fd = -1, .rules = rules, .count = 1}, &why);
     assert_int_equal(s.code, STATUS_LIMIT);
     assert_non_null(strstr(why.text, "network.range"));
     OK(rtnl_link_delete(r, "skep64400002", msg));

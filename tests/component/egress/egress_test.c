@@ -51,7 +51,7 @@ static void add(unsigned number)
     struct errmsg msg = {{0}};
     char rule[] = "203.0.113.5/32:443/tcp";
     const struct text rules = {.text = rule};
-    const struct egress_wish wish = {.netns_fd = -1, .rules = &rules, .count = 1};
+    const struct egress_wish wish = {.netns_fd = -1, .function = "f", .rules = &rules, .count = 1};
     struct status s = egress_add(egress, instance(number), &wish, &wait, &msg);
     if (!status_is_ok(s)) {
         fail_msg("%s", msg.text);

@@ -278,7 +278,8 @@ void cell_add(const char *id, const char *rule)
     char text[EGRESS_RULE_BYTES];
     (void)snprintf(text, sizeof text, "%s", rule);
     char *rules[] = {text};
-    OK(egress_host_add(host, id, -1, rules, 1, msg));
+    OK(egress_host_add(host, id,
+                       &(struct egress_request){.netns_fd = -1, .rules = rules, .count = 1}, msg));
 }
 
 unsigned long connections(void)

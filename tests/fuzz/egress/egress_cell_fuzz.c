@@ -20,11 +20,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct config_network network;
     struct buffer text = {0};
     network_defaults(&network);
-    struct status s = egress_cell_text("t", &network, &cell.place, cell.rules, cell.count, &text);
+    const struct egress_table table = {.name = "t", .network = &network};
+    struct status s = egress_cell_text(&table, &cell, &text);
     CHECK(status_is_ok(s));
     s = egress_cell_read(bytes_of(text.data, text.size), &again, &msg);
     CHECK(status_is_ok(s));
     CHECK(strcmp(cell.place.link, again.place.link) == 0 && cell.count == again.count);
+    CHECK(strcmp(cell.space.text, again.space.text) == 0);
     for (size_t i = 0; i < cell.count; i++) {
         char one[EGRESS_RULE_BYTES];
         char other[EGRESS_RULE_BYTES];

@@ -29,14 +29,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     egress_rule_format(&back, again);
     CHECK(strcmp(canonical, again) == 0);
     struct config_network network;
-    struct egress_place place;
+    struct egress_cell cell = {.rules = {rule}};
     struct buffer none = {0};
     struct buffer one = {0};
     network_defaults(&network);
-    egress_place_of(&network, 7, &place);
-    s = egress_cell_text("t", &network, &place, NULL, 0, &none);
+    egress_place_of(&network, 7, &cell.place);
+    const struct egress_table table = {.name = "t", .network = &network};
+    s = egress_cell_text(&table, &cell, &none);
     CHECK(status_is_ok(s));
-    s = egress_cell_text("t", &network, &place, &rule, 1, &one);
+    cell.count = 1;
+    s = egress_cell_text(&table, &cell, &one);
     CHECK(status_is_ok(s));
     size_t lines = 0;
     for (size_t i = 0; i < one.size; i++) {

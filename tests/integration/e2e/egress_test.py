@@ -52,6 +52,20 @@ def handle(p):
     return held.recv(1).decode()
 """
 
+# Keeps its first connection to the node.
+KEEPING = REACH + """
+held = []
+def handle(p):
+    try:
+        held[:] = held or [socket.create_connection(("198.18.0.1", 4430), 10)]
+        held[0].settimeout(2)
+        held[0].sendall(b"k")
+        kept = held[0].recv(1).decode()
+    except OSError:
+        kept = "closed"
+    return [kept, *(one(host, port) for host, port in p)]
+"""
+
 # Keeps a connection as the pool of an HTTP client does.
 POOLING = """
 import select, socket
@@ -283,6 +297,55 @@ class Egress(ClusterCase):
         self.deploy("capped", network="{egress: default}")
         wait_for(lambda: self.answers("capped", (WORLD, 4430), (WORLD, 4431)) == ["x", "EHOSTUNREACH"], "the new revision")
         self.fails(DENIED, "function", "rollback", "capped", says=outside)
+
+    def listen_on_the_node(self, port):
+        server = socket.create_server((OWN, port))
+        self.addCleanup(server.close)
+        self.addCleanup(server.shutdown, socket.SHUT_RDWR)
+
+        def accept():
+            with contextlib.suppress(OSError):
+                serve(server)
+        threading.Thread(target=accept, daemon=True).start()
+
+    def test_an_operator_opens_a_port_of_the_node_to_one_namespace(self):
+        cluster = self.cluster
+        for port in 4430, 4431, 7400:
+            self.listen_on_the_node(port)
+        # This is how Docker publishes a container's port.
+        command("nft", f"add table ip other; add chain ip other pre {{ type nat hook prerouting priority -100; tcp dport 4432 dnat to {WORLD}; }}")
+        self.addCleanup(command, "nft", "delete table ip other")
+        cluster.skep("namespace", "create", "lab")
+        everything = "0.0.0.0/0:4430-7400"
+        targets = [(OWN, port) for port in (4430, 4431, 4432, 7400)]
+        closed = ["closed"] + ["EHOSTUNREACH"] * 4
+        self.addCleanup(self.delete, "db")
+        self.addCleanup(cluster.skep, "function", "delete", "lab/db", "--yes")
+        manifest = dict(self.MANIFEST, network=f'{{egress: ["{everything}"]}}', scaling="{idle: 1h, max: 1}")
+        cluster.deploy_python("db", KEEPING, **manifest)
+        cluster.skep("deploy", os.path.join(cluster.folder, "code", "db"), "--in", "lab")
+        first = self.reach("db", *targets)
+        self.assertEqual(json.loads(first["output"]), closed)
+
+        def allow(space, *ports):
+            rules = [everything, *(f"{OWN}:{port}" for port in ports)]
+            cluster.skep("setting", "set", f"namespace.{space}.egress", ", ".join(rules))
+
+        self.addCleanup(cluster.skep, "setting", "set", "namespace.default.egress", "")
+        allow("default", 4430, 4432, 7400)
+        opened = ["k", "x", "EHOSTUNREACH", "x", "EHOSTUNREACH"]
+        wait_for(lambda: self.answers("db", *targets) == opened, "the running instance reaches the open ports")
+        self.assertEqual(self.answers("lab/db", *targets), closed)
+
+        cluster.kill("n1")
+        cluster.restart("n1")
+        again = self.reach("db", *targets)
+        self.assertEqual((again["instance"], json.loads(again["output"])), (first["instance"], opened))
+
+        allow("lab", 4430)
+        allow("default")
+        wait_for(lambda: self.answers("db", *targets) == closed, "the port closes, with its connection")
+        self.assertEqual(self.answers("lab/db", (OWN, 4430)), ["k", "x"])
 
     def test_where_the_host_has_a_firewall_the_fix_is_named(self):
         def why():

@@ -177,6 +177,7 @@ class Nested(ClusterCase):
         for address, warns in [("198.51.100.7", False)] + ([(own, True)] if own else []):
             said = self.cluster.deploy_python("outward", CHILD, network=f'{{egress: ["{address}:443"]}}').stderr
             self.assertEqual(b"names a node or scheduler" in said, warns, said)
+            self.assertEqual(f'setting set namespace.default.egress "internet, {address}/32:443/tcp"'.encode() in said, warns, said)
 
     def test_a_function_with_its_own_skep_module_keeps_it(self):
         files = {"main.py": "import skep\ndef handle(p):\n    return skep.function\n", "skep.py": "function = 'own'\n"}

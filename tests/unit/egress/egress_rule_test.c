@@ -113,11 +113,11 @@ static void places_of_a_range_do_not_meet(void **state)
 
 static const char *cell_text(const struct config_network *n, const char *rule, struct buffer *out)
 {
-    struct egress_rule r;
-    struct egress_place p;
-    assert_int_equal(egress_rule_parse(rule, &r, NULL).code, STATUS_OK);
-    egress_place_of(n, 1, &p);
-    assert_int_equal(egress_cell_text("t", n, &p, &r, 1, out).code, STATUS_OK);
+    const struct egress_table table = {.name = "t", .network = n};
+    struct egress_cell cell = {.count = 1};
+    assert_int_equal(egress_rule_parse(rule, &cell.rules[0], NULL).code, STATUS_OK);
+    egress_place_of(n, 1, &cell.place);
+    assert_int_equal(egress_cell_text(&table, &cell, out).code, STATUS_OK);
     assert_int_equal(buffer_append(out, "", 1).code, STATUS_OK);
     return (const char *)out->data;
 }

@@ -26,6 +26,7 @@ skep_test(scheduler_access_random_test SOURCES access_random_test.c LINK schedul
 skep_test(scheduler_instance_sizes_test SOURCES instance_sizes_test.c LINK scheduler_world)
 skep_test(scheduler_writable_root_test SOURCES writable_root_test.c LINK scheduler_world)
 skep_test(scheduler_deploy_settings_test SOURCES deploy_settings_test.c LINK scheduler_world)
+skep_test(scheduler_host_ports_test SOURCES host_ports_test.c LINK scheduler_world)
 skep_test(scheduler_prefetch_test SOURCES prefetch_test.c LINK scheduler_world)
 skep_test(scheduler_pools_test SOURCES pools_test.c LINK scheduler_world)
 skep_test(scheduler_revisions_test SOURCES revisions_test.c LINK scheduler_world)
