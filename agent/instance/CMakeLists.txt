@@ -37,6 +37,7 @@ skep_library(agent_instance
     workstation_spec.c
     log_ages.c
     log_class.c
+    loopback_tls.c
     log_handover.c
     log_index.c
     log_keys.c
@@ -49,5 +50,5 @@ skep_library(agent_instance
     prewarm.c
     runner_channel.c
   LINK agent_artifact agent_cell agent_core agent_egress agent_gpu agent_runners agent_snapshot
-    agent_snapshot_node agent_volume skep_seal skep_config skep_function skep_manifest
+    agent_snapshot_node agent_volume skep_seal skep_config skep_function skep_manifest skep_pki
     skep_runner_protocol skep_proto PkgConfig::jansson PkgConfig::libuv)

@@ -6,6 +6,7 @@
 #include "agent/gpu/inject_root.h"
 #include "agent/instance/apt_settings.h"
 #include "agent/instance/image_settings.h"
+#include "agent/instance/loopback_tls.h"
 #include "agent/instance/terminal_limit.h"
 #include "agent/instance/workstation_spec.h"
 #include "agent/runners/command/hub_cache.h"
@@ -426,6 +427,25 @@ static struct status devices_env_fill(struct spec_parts *p, const struct start *
     return status_ok();
 }
 
+static struct status loopback_env_fill(struct spec_parts *p, const struct function_spec *f,
+                                       struct errmsg *msg)
+{
+    const char *hosts = manifest_variable(f, LOOPBACK_HOSTS_VARIABLE);
+    if (hosts == NULL) {
+        return status_ok();
+    }
+    struct loopback_tls tls;
+    TRY(loopback_tls_open(&tls, hosts, msg));
+    const struct pair texts[] = {
+        {.key = "_SKEP_LOOPBACK_CA", .value = tls.ca},
+        {.key = "_SKEP_LOOPBACK_CERTIFICATE", .value = tls.certificate},
+        {.key = "_SKEP_LOOPBACK_KEY", .value = tls.key},
+    };
+    const struct status s = env_add_missing(p, texts, sizeof texts / sizeof texts[0], msg);
+    loopback_tls_close(&tls);
+    return s;
+}
+
 static struct status env_fill(struct spec_parts *p, const struct start *s,
                               const struct instance_place *place, struct errmsg *msg)
 {
@@ -470,6 +490,7 @@ static struct status env_fill(struct spec_parts *p, const struct start *s,
     }
     TRY(handler_env_fill(p, f, msg));
     TRY(secrets_env_fill(p, f, msg));
+    TRY(loopback_env_fill(p, f, msg));
     TRY(f->builder != BUILDER_NONE && f->egress_count > 0 ? apt_env_fill(p, msg) : status_ok());
     if (!is_step && f->stop_grace_ms != 0 && strcmp(f->runtime, "command") == 0) {
         char grace[24];

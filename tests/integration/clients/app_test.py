@@ -20,7 +20,7 @@ from unittest import mock
 import mock_api
 import skep
 from skep._cli import entry_options
-from skep.app import cluster, deploy_tool, handlers, instance, library_files, local_files, manifest, output, place, sibling_certificate, siblings, values
+from skep.app import cluster, deploy_tool, handlers, instance, library_files, local_files, manifest, output, place, siblings, values
 from skep.app import python_steps
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -529,7 +529,7 @@ class Siblings(Case):
         self.assertIn(b"\r\nx-forwarded-host: f.test\r\n", head)
 
     def test_clients_keep_the_certificates_that_they_trusted(self):
-        system, chosen, own = (sibling_certificate.make([host])[0] for host in ("a.test", "b.test", "c.test"))
+        system, chosen, own = (b"-----BEGIN CERTIFICATE-----\n%s\n-----END CERTIFICATE-----\n" % body for body in (b"AAAA", b"BBBB", b"CCCC"))
         self.write({"system.pem": system.decode(), "chosen.pem": chosen.decode()})
         with mock.patch.dict(os.environ, {"CURL_CA_BUNDLE": "chosen.pem"}, clear=True), mock.patch.object(siblings, "_SYSTEM_BUNDLES", ["system.pem"] * 2):
             siblings._trust(str(self.folder), own)

@@ -16,6 +16,7 @@ import sys
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
+from urllib.parse import urlsplit
 
 import skep
 
@@ -492,6 +493,9 @@ class Plan:
         if callees:
             settings["siblings"] = callees
         keys["env"][place.VARIABLE] = json.dumps(settings, separators=(",", ":"))
+        urls = [urlsplit(self.urls[name]) for name in callees]
+        if hosts := {url.hostname or "" for url in urls if url.scheme == "https"}:
+            keys["env"]["_SKEP_LOOPBACK_HOSTS"] = ",".join(sorted(hosts))
 
     def _is_of_other_namespace(self, callee: object) -> bool:
         namespace, _, _ = str(callee).rpartition("/")

@@ -25,7 +25,7 @@ import time
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
-from . import sibling_certificate, sibling_names
+from . import sibling_names
 
 _LOOPBACK = "127.0.0.1"
 _OWN_HOSTS = (_LOOPBACK, "::1", "localhost")
@@ -218,9 +218,12 @@ def _trust(folder: str, certificate: bytes) -> None:
     os.environ["NODE_EXTRA_CA_CERTS"] = _write(folder, "node.pem", extra)
 
 
-def _tls(folder: str, hosts: list[str]) -> ssl.SSLContext:
-    certificate, key = sibling_certificate.make(hosts)
-    _trust(folder, certificate)
+def _tls(folder: str) -> ssl.SSLContext:
+    """The agent has made these texts for this instance: agent/instance/loopback_tls.h."""
+    ca, certificate, key = (
+        os.environ.pop(f"_SKEP_LOOPBACK_{name}").encode() for name in ("CA", "CERTIFICATE", "KEY")
+    )
+    _trust(folder, ca)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     path = _write(folder, "server.pem", certificate + key)
     context.load_cert_chain(path)
@@ -260,12 +263,13 @@ def _redirect(folder: str, routes: list[tuple[str, int, int]], own_hosts: set[st
 def open_urls(urls: dict[str, str], callees: dict[str, str | None]) -> None:
     """Both arguments are by the functions' names. Call this once, and not before a snapshot."""
     siblings = _unreachable([sibling_of(name, urls[name], callees[name]) for name in callees])
+    if "_SKEP_LOOPBACK_KEY" not in os.environ:  # An older agent makes no certificate.
+        siblings = [sibling for sibling in siblings if sibling.scheme != "https"]
     if not siblings:
         return
     folder = tempfile.mkdtemp(prefix=".skep-urls-", dir="/tmp")
     os.chmod(folder, 0o755)  # A subprocess may run as another user.
-    secure_hosts = sorted({sibling.host for sibling in siblings if sibling.scheme == "https"})
-    tls = _tls(folder, secure_hosts) if secure_hosts else None
+    tls = _tls(folder) if any(sibling.scheme == "https" for sibling in siblings) else None
     listeners = {port: _listen(port) for port in {sibling.port for sibling in siblings}}
     routes = [(each.host, each.port, listeners[each.port].getsockname()[1]) for each in siblings]
     _redirect(folder, routes, {sibling.host for sibling in siblings if _has_own_host(sibling)})
