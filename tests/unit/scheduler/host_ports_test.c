@@ -104,7 +104,8 @@ static void the_ports_of_skep_are_never_opened(void **state)
     const struct command scheduler = {.type = COMMAND_SCHEDULER_PUT,
                                       .command_scheduler_put = {"s9", "10.0.0.9:9400"}};
     assert_int_equal(world_apply(w, &scheduler).code, STATUS_OK);
-    agent_register(w, 1, &(struct node_register){.boot = 1, .address = "10.0.0.5:9401"});
+    agent_open(w, 2);
+    agent_register(w, 2, &(struct node_register){.address = "10.0.0.5:9401"});
     gateway_connect(w);
     set(w, "namespace.default.egress",
         "10.0.0.5:5432 10.0.0.5:7400 10.0.0.5:7401 10.0.0.5:7402 10.0.0.5:8443 10.0.0.5:8501 "
