@@ -382,10 +382,28 @@ struct status dockerfile_plan(struct step_planning *p, struct step_list *out)
     return request_plan(p, request_of_file(&p->deployment->spec), out);
 }
 
+/* A variable may name a file of the directory, such as the certificate of a registry. */
+static bool variables_name_files(const struct deployment *d)
+{
+    for (char **pair = environ; *pair != NULL; pair++) {
+        if (strstr(*pair, BUILDER_SOURCE) != NULL) {
+            return true;
+        }
+    }
+    for (size_t i = 0; i < d->variables.count; i++) {
+        const char *pair = d->variables.items[i];
+        if (strstr(pair, BUILDER_SOURCE) != NULL ||
+            strncmp(pair, "SSL_CERT_", strlen("SSL_CERT_")) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Returns whether the client must send more. An error shows when the function is built. */
 static bool reads_request(struct deployment *d)
 {
-    if (!build_context_suffices(&d->spec)) {
+    if (!build_context_suffices(&d->spec) || variables_name_files(d)) {
         builder_result_need_path("");
         return true;
     }

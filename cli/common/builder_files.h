@@ -15,6 +15,7 @@
 #include <stdio.h>
 
 #define BUILDER_SCRATCH "/scratch"
+#define BUILDER_SOURCE BUILDER_SCRATCH "/source" /* where an installer has the directory */
 /* In a builder with a disk: the archive of the directory, which it passes to installers. */
 #define BUILDER_ARCHIVE_FILE BUILDER_SCRATCH "/source.tar"
 

@@ -15,7 +15,6 @@
 #include <unistd.h>
 
 #define HOME BUILDER_SCRATCH "/home"
-#define SOURCE BUILDER_SCRATCH "/source"
 
 struct installer {
     json_t *order;
@@ -58,7 +57,7 @@ static struct status order_take(struct installer *n)
         return status_fail(&n->msg, STATUS_INVALID, "only skep deploy uses this program here");
     }
     TRY(home_make(&n->msg));
-    TRY(package_remove(SOURCE, &n->msg));
+    TRY(package_remove(BUILDER_SOURCE, &n->msg));
     TRY(workspace_roots_create(json_object_get(n->order, "above"), n->folder, &n->msg));
     TRY(builder_source_take(stdin, n->folder, -1, &n->msg));
     TRY(manifest_load(MANIFEST_FILE, &n->project.arena, &n->manifest, &n->msg));
@@ -186,7 +185,8 @@ static struct status install(struct installer *n)
 
 int installer_main(void)
 {
-    struct installer n = {.folder = SOURCE, .project = {.arena = {.bytes_max = SIZE_MAX / 2}}};
+    struct installer n = {.folder = BUILDER_SOURCE,
+                          .project = {.arena = {.bytes_max = SIZE_MAX / 2}}};
     n.project.folder = n.folder;
     (void)unlink(BUILDER_RESULT_FILE);
     tool_output_set_verbose(true); /* The builder reads the output, and holds it back. */
