@@ -17,7 +17,7 @@ import time
 import unittest
 
 from cluster import BIN, COMMAND_SECONDS, HOLD, ClusterCase, free_ports, run, spawn, wait_for
-from laptop import CLIENT
+from laptop import CLIENT, Laptop
 from web import Api
 
 HANDLER = HOLD + """
@@ -33,7 +33,7 @@ const [verb, name] = process.argv.slice(1);
 console.log(JSON.stringify(verb === "call" ? await skep.fn(name).call("now") : await skep.invocation(name).result()));
 """
 PROGRAMS = {
-    "python": [sys.executable, "-B", "-m", "skep"],
+    "python": [sys.executable, "-m", "skep"],
     "node": [shutil.which("node"), "--input-type=module", "-e", NODE],
     "skep": [os.path.join(BIN, "skep")],
 }
@@ -72,6 +72,7 @@ class TwoGateways(ClusterCase):
     def prepare(cls):
         cluster = cls.cluster
         cls.web = json.loads(pathlib.Path(cluster.contexts).with_name("web.json").read_text())
+        cls.site = Laptop(tempfile.mkdtemp(dir=cluster.folder)).environ["PYTHONPATH"]
         cls.first_port = int(cls.web["url"].rpartition(":")[2])
         (port,) = free_ports(1)
         cls.second = f"127.0.0.1:{port}"
@@ -88,7 +89,7 @@ class TwoGateways(ClusterCase):
 
     def environment(self, **changes: str) -> dict[str, str]:
         """As in CI, with a home of its own."""
-        return {"HOME": tempfile.mkdtemp(dir=self.cluster.folder), "PYTHONPATH": str(CLIENT), "SKEP_URL": self.web["url"], "SKEP_TOKEN": self.token,
+        return {"HOME": tempfile.mkdtemp(dir=self.cluster.folder), "PYTHONPATH": self.site, "SKEP_URL": self.web["url"], "SKEP_TOKEN": self.token,
                 "SKEP_CA": self.web["ca"], **changes}
 
     def start(self, client: str, env: dict[str, str], *words: str) -> subprocess.Popen:
