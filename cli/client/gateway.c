@@ -24,7 +24,6 @@ enum {
     QUIET_TICKS = (FRAMES_KEEPALIVE_MS + 1000) / TICK_MS, /* The gateway may be lost. */
     /* Only the return of its gateway can save a request that must not be repeated. */
     ABANDON_TICKS = 30 * 1000 / TICK_MS,
-    LAST_CONNECT_MS = 10 * 1000,
 };
 
 #define REQUEST_PROBE UINT64_MAX
@@ -41,14 +40,6 @@ struct batch {
     struct batch *prev, *next;
 };
 
-/* The probes that look for a gateway. They try each known gateway, and if the URL was only too
- * slow, that once more with a longer timeout. */
-struct search {
-    size_t tried;
-    bool is_url_slow;
-    struct gateway_failure of_url;
-};
-
 struct gateway {
     uv_timer_t tick;
     uv_prepare_t turn;
@@ -61,8 +52,9 @@ struct gateway {
     struct errmsg why;                /* it is down */
     struct known_gateways known;
     struct https_route route; /* of the gateway that last answered a probe */
-    struct search search;
-    unsigned probed_ticks; /* since the last probe began */
+    struct gateway_search search;
+    struct gateway_failure of_url; /* in that search */
+    unsigned probed_ticks;         /* since the last probe began */
     uint32_t reads;
     struct name cluster;
 };
@@ -112,30 +104,21 @@ static void batch_end(struct gateway *g, struct batch *b, const struct gateway_f
     batch_free(g, b);
 }
 
-/* Takes a probe that got no response. Returns whether another gateway is left to try. */
-static bool search_goes_on(struct gateway *g, const struct batch *b,
-                           const struct gateway_failure *f)
-{
-    struct search *s = &g->search;
-    if (b->post.route.address[0] == '\0') {
-        s->of_url = *f;
-        s->is_url_slow = b->post.timed_out && s->tried < g->known.count;
-    }
-    s->tried++;
-    return s->tried < g->known.count || s->is_url_slow;
-}
-
+/* Takes a probe that got no response. If no gateway is left to try, the failure is the URL's. */
 static void search_fail(struct gateway *g, struct batch *b, const struct gateway_failure *f)
 {
-    if (!search_goes_on(g, b, f)) {
-        struct gateway_failure all = g->search.of_url;
+    if (b->post.route.address[0] == '\0') {
+        g->of_url = *f;
+    }
+    if (!known_gateways_advance(&g->known, &g->search, &b->post.route, b->post.timed_out)) {
+        struct gateway_failure all = g->of_url;
         if (all.fate != GATEWAY_REFUSED) {
             all.fate = GATEWAY_AGAIN;
             all.code = status_fail(&all.why, STATUS_UNAVAILABLE,
-                                   "%s; no other gateway answers either", g->search.of_url.why.text)
+                                   "%s; no other gateway answers either", g->of_url.why.text)
                            .code;
         }
-        g->search = (struct search){.tried = 0};
+        g->search = (struct gateway_search){.tried = 0};
         down(g, &all);
     } else if (g->ready) {
         down(g, &(struct gateway_failure){
@@ -229,7 +212,7 @@ static void head_take(struct gateway *g, struct batch *b)
 {
     b->framed = gateway_has_frames(b->post.status, https_post_header(&b->post, "content-type"));
     if (b->probe) {
-        g->search = (struct search){.tried = 0};
+        g->search = (struct gateway_search){.tried = 0};
         g->route = b->post.route;
         g->route.connect_ms = 0;
         known_gateways_prefer(&g->known, &g->route);
@@ -318,9 +301,7 @@ static void probe_start(struct gateway *g)
     (void)mem_must(status_is_ok(frame_put(&b->post.body, &m)) ? b : NULL);
     b->open[b->open_count++] = m.request;
     b->probe = g->probing = true;
-    b->post.route = g->search.tried < g->known.count
-                        ? known_gateways_route(&g->known, g->search.tried)
-                        : (struct https_route){.connect_ms = LAST_CONNECT_MS};
+    b->post.route = known_gateways_route(&g->known, &g->search);
     g->probed_ticks = 0;
     batch_start(g, b);
 }

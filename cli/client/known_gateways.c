@@ -21,7 +21,7 @@
 #define SCHEME "https://"
 #define DIGITS "0123456789"
 
-enum { FILE_BYTES_MAX = 64 << 10, PORT_DIGITS_MAX = 5 };
+enum { FILE_BYTES_MAX = 64 << 10, PORT_DIGITS_MAX = 5, LAST_CONNECT_MS = 10 * 1000 };
 
 /* ---- Addresses ---- */
 
@@ -265,15 +265,29 @@ void known_gateways_learn(struct known_gateways *k, const char *header)
     }
 }
 
-struct https_route known_gateways_route(const struct known_gateways *k, size_t index)
+struct https_route known_gateways_route(const struct known_gateways *k,
+                                        const struct gateway_search *s)
 {
-    CHECK(index < k->count);
+    const size_t index = s->tried;
+    if (index >= k->count) {
+        return (struct https_route){.connect_ms = LAST_CONNECT_MS};
+    }
     struct https_route route = {.has_own_name = k->has_cluster_ca};
     if (strcmp(k->order[index].text, k->given.text) != 0) {
         memcpy(route.address, k->order[index].text, sizeof route.address);
     }
     route.connect_ms = k->count > 1 ? KNOWN_GATEWAYS_CONNECT_MS : 0;
     return route;
+}
+
+bool known_gateways_advance(const struct known_gateways *k, struct gateway_search *s,
+                            const struct https_route *failed, bool timed_out)
+{
+    if (failed->address[0] == '\0') {
+        s->is_url_slow = timed_out && failed->connect_ms == KNOWN_GATEWAYS_CONNECT_MS;
+    }
+    s->tried++;
+    return s->tried < k->count || s->is_url_slow;
 }
 
 void known_gateways_prefer(struct known_gateways *k, const struct https_route *route)

@@ -46,9 +46,20 @@ void known_gateways_parse(struct known_gateways *k, struct bytes text, int64_t n
 /* Takes a response's header, which may be empty, and saves a changed list. */
 void known_gateways_learn(struct known_gateways *k, const char *header);
 
-/* Returns the route to order[index]. Without the cluster's CA, its certificate must cover the URL's
- * host. */
-struct https_route known_gateways_route(const struct known_gateways *k, size_t index);
+/* One attempt to reach any gateway. It tries each of them, and if the URL was only too slow, that
+ * once more with a longer timeout. All zeros is its beginning. */
+struct gateway_search {
+    size_t tried;
+    bool is_url_slow;
+};
+
+/* Returns where the search tries next. Without the cluster's CA, that gateway's certificate must
+ * cover the URL's host. */
+struct https_route known_gateways_route(const struct known_gateways *k,
+                                        const struct gateway_search *s);
+/* Takes a route that has failed. Returns whether another is left to try. */
+bool known_gateways_advance(const struct known_gateways *k, struct gateway_search *s,
+                            const struct https_route *failed, bool timed_out);
 /* The gateway has answered, so it is tried first from now on, also by later commands. */
 void known_gateways_prefer(struct known_gateways *k, const struct https_route *route);
 

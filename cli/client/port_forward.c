@@ -59,8 +59,9 @@ static CURLcode tunnel_dial(struct tunnel *t, struct https_route *route)
     struct known_gateways known;
     known_gateways_load(&known, t->target);
     CURLcode of_url = CURLE_COULDNT_CONNECT;
-    for (size_t i = 0; i < known.count; i++) {
-        *route = known_gateways_route(&known, i);
+    struct gateway_search search = {.tried = 0};
+    for (bool goes_on = true; goes_on;) {
+        *route = known_gateways_route(&known, &search);
         curl_lib.easy_reset(t->easy);
         curl_lib.slist_free_all(t->connect_to);
         https_connection_configure(t->easy, t->target->ca);
@@ -72,6 +73,7 @@ static CURLcode tunnel_dial(struct tunnel *t, struct https_route *route)
             return code;
         }
         of_url = route->address[0] == '\0' ? code : of_url;
+        goes_on = known_gateways_advance(&known, &search, route, code == CURLE_OPERATION_TIMEDOUT);
     }
     return of_url;
 }

@@ -87,18 +87,18 @@ static struct status post_anywhere(uv_loop_t *loop, struct https *h, const struc
     struct known_gateways known;
     known_gateways_load(&known, &what->target);
     struct status s = status_of(STATUS_UNAVAILABLE);
-    bool sent = false;
-    for (size_t i = 0; i < known.count && !sent; i++) {
-        struct https_post p = {.once = true, .route = known_gateways_route(&known, i)};
+    struct gateway_search search = {.tried = 0};
+    for (bool goes_on = true; goes_on;) {
+        struct https_post p = {.once = true, .route = known_gateways_route(&known, &search)};
         TRY(buffer_append(&p.body, what->body.data, what->body.size));
         post_run(loop, h, what->path, &p);
-        sent = p.sent;
-        if (sent || p.route.address[0] == '\0') {
+        if (p.sent || p.route.address[0] == '\0') {
             s = answer_take(&p, out, msg);
         }
-        if (sent) {
+        if (p.sent) {
             known_gateways_prefer(&known, &p.route);
         }
+        goes_on = !p.sent && known_gateways_advance(&known, &search, &p.route, p.timed_out);
         https_post_close(h, &p);
     }
     return s;

@@ -1105,6 +1105,17 @@ class Link {
     throw failures.get(gateways.given) ?? marked(new Error("no answer in time"), EXPIRED);
   }
 
+  // For a connection that no retry follows. Its timeouts grow while the gateways are slow.
+  async #reachPatiently(connection, request) {
+    for (const until = now() + CONNECT_MS; ; ) {
+      try {
+        return await this.#reach(connection, request);
+      } catch (error) {
+        if (error.code !== "ETIMEDOUT" || now() >= until || !this.gateways.hasSeveral) throw error;
+      }
+    }
+  }
+
   // Sets `lostAt` if the gateway's machine is silent, and another gateway answers.
   async #check(gateway, signal) {
     const connection = new Connection(this), request = { until: Infinity, grace: GRACE_MS, signal };
@@ -1150,7 +1161,7 @@ class Link {
   async forward() {
     const connection = new Connection(this), request = { until: Infinity, grace: GRACE_MS };
     try {
-      await this.#reach(connection, request);
+      await this.#reachPatiently(connection, request);
       return await connection.upgrade(request);
     } catch (error) {
       throw error instanceof SkepError ? error : new Unreachable(`${this.url}: ${error.message || error.code}`);

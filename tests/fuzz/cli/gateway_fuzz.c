@@ -22,7 +22,8 @@ static void gateways_check(struct bytes input)
     known_gateways_learn(&k, header);
     size_t given = 0;
     for (size_t i = 0; i < k.count; i++) {
-        const struct https_route route = known_gateways_route(&k, i);
+        const struct https_route route =
+            known_gateways_route(&k, &(struct gateway_search){.tried = i});
         CHECK(strpbrk(route.address, "/@?#% \r\n") == NULL);
         given += route.address[0] == '\0';
     }

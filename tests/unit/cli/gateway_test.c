@@ -163,6 +163,22 @@ static void a_saved_preference_expires(void **state)
     }
 }
 
+static void a_slow_url_gets_a_longer_second_try(void **state)
+{
+    static struct known_gateways k;
+    static const char *const addresses[] = {"", "b:1", ""};
+    struct gateway_search search = {.tried = 0};
+    (void)state;
+    known_gateways_load(&k, &(struct https_target){.url = "https://a", .ca = ""});
+    known_gateways_learn(&k, "b:1");
+    for (size_t i = 0; i < 3; i++) {
+        const struct https_route route = known_gateways_route(&k, &search);
+        assert_string_equal(route.address, addresses[i]);
+        assert_int_equal(route.connect_ms > KNOWN_GATEWAYS_CONNECT_MS, i == 2);
+        assert_int_equal(known_gateways_advance(&k, &search, &route, true), i < 2);
+    }
+}
+
 static void the_list_of_gateways_has_a_limit(void **state)
 {
     static struct known_gateways k;
@@ -190,6 +206,7 @@ int main(void)
         cmocka_unit_test(a_wrong_setting_is_named_and_never_quoted),
         cmocka_unit_test(only_a_complete_list_removes_gateways),
         cmocka_unit_test(a_saved_preference_expires),
+        cmocka_unit_test(a_slow_url_gets_a_longer_second_try),
         cmocka_unit_test(the_list_of_gateways_has_a_limit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -56,7 +56,7 @@ class _UnverifiedClient(_Client):
         self._tls.check_hostname, self._tls.verify_mode = False, ssl.CERT_NONE
 
     async def read_ca(self) -> bytes:
-        connection = await self._reach(BLOCKING, Deadline(time.monotonic() + _CA_WAIT_S, 0.0))
+        connection = await self._reach_patiently(BLOCKING, Deadline(time.monotonic() + _CA_WAIT_S, 0.0))
         with connection.sock:
             await connection.send(f"GET {self._base.removesuffix('/api/v1')}/ca.crt HTTP/1.1\r\n{common_headers(connection)}\r\n".encode())
             _, status, headers = await connection.head()

@@ -49,7 +49,7 @@ class Forwarder:
         tunnel = f"Skep-Tunnel: {label}\r\n" if label else ""
         with contextlib.ExitStack() as undo:
             try:
-                connection = await client._reach(waiter, Deadline(math.inf, GRACE_S))
+                connection = await client._reach_patiently(waiter, Deadline(math.inf, GRACE_S))
                 undo.enter_context(connection.sock)
                 headers = common_headers(connection) + tunnel
                 await connection.send(

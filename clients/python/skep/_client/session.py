@@ -181,6 +181,16 @@ class Session:
         gateways.load()  # Another process may know more.
         raise failures.get(gateways.given) or TimeoutError("no answer in time")
 
+    async def _reach_patiently(self, waiter: Waiter, deadline: Deadline) -> Connection:
+        """For a connection that no retry follows. Its timeouts grow while the gateways are slow."""
+        until = time.monotonic() + CONNECT_S
+        while True:
+            try:
+                return await self._reach(waiter, deadline)
+            except TimeoutError:
+                if time.monotonic() >= min(until, deadline.until) or not self._gateways.has_several:
+                    raise
+
     async def _check(self, waiter: Waiter, deadline: Deadline, gateway: Gateway) -> None:
         """Sets `lost_at` if the gateway's machine is silent, and another gateway answers."""
         gateway.checked_at = time.monotonic()
