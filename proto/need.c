@@ -18,7 +18,7 @@
 enum { NAMESPACES_SINCE = 5, INTERNET_SINCE = 9, LOGIN_URL_SINCE = 15 };
 enum { DEFAULT_EGRESS_SINCE = 20, BATCH_AT_URL_SINCE = 20 };
 enum { EXERCISE_OUTCOME_SINCE = 20, EXERCISE_CHANGE_LAST_OF_7 = 7 };
-enum { ENTRY_POINT_JOB_SINCE = 21 };
+enum { ENTRY_POINT_JOB_SINCE = 21, IMAGE_PATH_VOLUME_SINCE = 21 };
 enum { GATEWAY_NAMES_SINCE = 21 };
 enum { SIZES_BY_GPUS_SINCE = 21, SIZES_OMITTED_ALL_OF_20 = (1 << 10) - 1 };
 
@@ -141,6 +141,19 @@ static inline void need_job(enum part part, const void *m, struct need *n)
     }
 }
 
+/* An earlier scheduler refuses these paths. */
+static inline void need_volume_paths(enum part part, const void *m, struct need *n)
+{
+    const struct function_spec *spec = part == PART_function_spec ? m : NULL;
+    for (size_t i = 0; spec != NULL && i < spec->volumes_count; i++) {
+        const char *path = IS_SET_STR(spec->volumes[i].path) ? spec->volumes[i].path : "";
+        if (strncmp(path, "/etc/", strlen("/etc/")) == 0 ||
+            strncmp(path, "/usr/", strlen("/usr/")) == 0) {
+            note(n, IMAGE_PATH_VOLUME_SINCE, "a volume below /etc or /usr");
+        }
+    }
+}
+
 /* THIS is the walker's own type. */
 #define SINCE_NOTE_F(kind, type, field, since, name)                                               \
     if ((int)PART_##type == (int)THIS && has_##type##_##field(m)) {                                \
@@ -168,6 +181,7 @@ static inline void need_job(enum part part, const void *m, struct need *n)
         need_exercise(PART_##type, m, n);                                                          \
         need_batch(PART_##type, m, n);                                                             \
         need_job(PART_##type, m, n);                                                               \
+        need_volume_paths(PART_##type, m, n);                                                      \
         need_sizes(PART_##type, m, n);                                                             \
         SINCE_FIELDS(SINCE_NOTE_F, SINCE_NOTE_L)                                                   \
         FIELDS_##type(ROW_WALK_F, ROW_WALK_L, ROW_WALK_M)                                          \

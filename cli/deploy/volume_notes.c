@@ -157,7 +157,7 @@ static bool can_mount(const char *path, bool of_python)
     char linked[PATH_BYTES + sizeof "/mnt"];
     (void)snprintf(linked, sizeof linked, "%s%s", of_python ? "/mnt" : "", path);
     return strlen(path) <= VOLUME_PATH_BYTES_MAX &&
-           status_is_ok(volumes_path_check(linked, &ignored));
+           status_is_ok(volumes_image_path_check(linked, &ignored));
 }
 
 void volume_notes_print(FILE *to, const struct function_spec *spec, const struct image_run *run,

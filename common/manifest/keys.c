@@ -464,7 +464,7 @@ const struct manifest_key manifest_step_secret_keys[] = {
 #define RECORD struct volume_use
 static const struct manifest_key volume_keys[] = {
     {TEXT("path", path), .flags = KEY_REQUIRED | KEY_DERIVED, .bytes_max = VOLUME_PATH_BYTES_MAX,
-     .check = volumes_path_check},
+     .check = volumes_image_path_check},
     {TEXT("cache", cache), .check = volumes_name_check,
      .help = "Name of a cache that the namespace's functions share on a node."},
     {NUMBER("size", bytes, BYTES, VOLUME_BYTES_MIN, VOLUME_BYTES_MAX), .flags = KEY_ZERO_IS_UNSET,

@@ -2,6 +2,7 @@
 
 #include "common/folders.h"
 #include "common/function/layer_kind.h"
+#include "common/manifest/build_keys.h"
 #include "common/manifest/root.h"
 #include "common/units.h"
 
@@ -67,6 +68,25 @@ struct status volumes_path_check(const char *text, struct errmsg *msg)
                              reserved);
 }
 
+/* With an image, /etc and /usr are the image's, except for the files that Skep writes. */
+static bool belongs_to_image(const char *path)
+{
+    static const char *const written[] = {"/etc/group", "/etc/hostname", "/etc/hosts",
+                                          "/etc/passwd", "/etc/resolv.conf"};
+    for (size_t i = 0; i < sizeof written / sizeof written[0]; i++) {
+        if (overlap(path, written[i])) {
+            return false;
+        }
+    }
+    return is_plain(path) && !is(path, "/usr") &&
+           (path_is_within(path, "/etc") || path_is_within(path, "/usr"));
+}
+
+struct status volumes_image_path_check(const char *text, struct errmsg *msg)
+{
+    return belongs_to_image(text) ? status_ok() : volumes_path_check(text, msg);
+}
+
 struct status volumes_name_check(const char *text, struct errmsg *msg)
 {
     struct name name;
@@ -118,6 +138,9 @@ static struct status entry_rules(const struct function_spec *s, size_t at, struc
     struct name name;
     if (cache + !is(v->directory, "") + volume_is_shared(v) != 1) {
         return status_fail(msg, STATUS_INVALID, "needs exactly one of cache, shared and directory");
+    }
+    if (is(s->image, "") && !spec_is_built(s)) {
+        TRY(volumes_path_check(v->path, msg));
     }
     if (volume_is_shared(v) && v->write && is(s->data_class, "phi")) {
         return status_fail(msg, STATUS_INVALID,

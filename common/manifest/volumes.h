@@ -9,6 +9,8 @@
 #include "proto/volumes.h"
 
 NODISCARD struct status volumes_path_check(const char *text, struct errmsg *msg);
+/* Also takes the directories below /etc and /usr, where only a function with an image may mount. */
+NODISCARD struct status volumes_image_path_check(const char *text, struct errmsg *msg);
 NODISCARD struct status volumes_name_check(const char *text, struct errmsg *msg);
 NODISCARD struct status volumes_shared_check(const char *text, struct errmsg *msg);
 /* Of the setting volumes.shared. */

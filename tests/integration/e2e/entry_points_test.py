@@ -80,12 +80,12 @@ class EntryPoints(ClusterCase):
         self.assertEqual(self.page("proxy"), b"outer")
 
     def test_a_job_keeps_its_files_with_the_printed_volumes(self) -> None:
-        volumes = {path: {} for path in ("/app/data/", "/var/my/notes", "/var/my", "/tmp", "/etc/own")}
+        volumes = {path: {} for path in ("/app/data/", "/var/my/notes", "/var/my", "/tmp", "/lib/own")}
         for isolation in ISOLATIONS:
             name = f"job-{isolation}"
             folder = self.project(name, f"isolation: {isolation}", User="app", WorkingDir="/app", Entrypoint=["count"], Cmd=["data"], Volumes=volumes)
             said = self.deploy(folder)
-            self.assertIn("VOLUME /etc/own, where no volume can be mounted", said)
+            self.assertIn("VOLUME /lib/own, where no volume can be mounted", said)
             self.assertNotIn("/tmp", said)
             self.assertEqual(self.cluster.call(name).strip(), b"1")
             self.paste(folder, *re.findall(r"(?m)^  (\S.*)", said))
@@ -93,6 +93,18 @@ class EntryPoints(ClusterCase):
             self.assertEqual(self.cluster.call(name).strip(), b"1")
             self.cluster.skep("function", "restart", name)
             self.assertEqual(self.cluster.call(name).strip(), b"2")
+
+    def test_volumes_can_be_below_the_images_etc_and_usr(self) -> None:
+        for isolation in ISOLATIONS:
+            name = f"deep-{isolation}"
+            folder = self.project(name, f"isolation: {isolation}", Cmd=["sh", "-c", "count /etc/own; count /usr/src/data"],
+                                  Volumes={"/etc/own": {}, "/usr/src/data": {}})
+            self.paste(folder, *re.findall(r"(?m)^  (\S.*)", self.deploy(folder)))
+            self.deploy(folder)
+            self.assertEqual(self.cluster.call(name).split(), [b"1", b"1"])
+            self.paste(folder, "root: read-only")
+            self.deploy(folder)
+            self.assertEqual(self.cluster.call(name).split(), [b"2", b"2"])
 
     def test_a_job_needs_an_entry_point(self) -> None:
         self.fails(USAGE, "deploy", self.project("bare", ""), says=r"neither ENTRYPOINT nor CMD; name the program with command: \[")

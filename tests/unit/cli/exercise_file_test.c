@@ -154,8 +154,9 @@ static void in_qualifies_the_plain_names_of_except(void **state)
 static void an_option_without_an_effect_is_refused(void **state)
 {
     char word[] = "b", share[] = "5%", scale[] = "2";
-    const struct options each[] = {
-        {.node = word}, {.zone = word}, {.share = share}, {.scale = scale}, {.in = word}, {.host = word}, {.gateway = word}};
+    const struct options each[] = {{.node = word},   {.zone = word}, {.share = share},
+                                   {.scale = scale}, {.in = word},   {.host = word},
+                                   {.gateway = word}};
     (void)state;
     shipped_load("leader-killed");
     for (size_t i = 0; i < sizeof each / sizeof each[0]; i++) {

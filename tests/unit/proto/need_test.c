@@ -93,6 +93,16 @@ static void a_batch_at_a_url_needs_version_20(void **state)
     assert_string_equal(function_spec_need(&spec).what, "batch with web");
 }
 
+static void a_volume_below_usr_needs_version_21(void **state)
+{
+    (void)state;
+    struct volume_use volume = {.path = "/data"};
+    const struct function_spec spec = {.volumes = &volume, .volumes_count = 1};
+    assert_true(function_spec_need(&spec).version < 21);
+    volume.path = "/usr/src/data";
+    assert_int_equal(function_spec_need(&spec).version, 21);
+}
+
 static void a_name_given_anew_needs_version_3(void **state)
 {
     (void)state;
@@ -162,6 +172,7 @@ int main(void)
         cmocka_unit_test(a_hold_needs_version_3),
         cmocka_unit_test(what_placement_is_told_beside_require_needs_version_4),
         cmocka_unit_test(a_batch_at_a_url_needs_version_20),
+        cmocka_unit_test(a_volume_below_usr_needs_version_21),
         cmocka_unit_test(a_name_given_anew_needs_version_3),
         cmocka_unit_test(a_command_of_a_later_version_is_not_read),
         cmocka_unit_test(a_state_does_not_hold_more_than_its_version_has),
