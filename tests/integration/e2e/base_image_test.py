@@ -50,6 +50,14 @@ class Fallback(ProjectCase):
         self.assertEqual(self.deploy(folder, "--locked", *words)[0], revision)
         return said
 
+    def test_a_built_root_is_not_taken_for_an_old_import(self) -> None:
+        """The function of a sandbox from a snapshot names the snapshot's lowest image in this way."""
+        self.falls_back("built")
+        root = self.cluster.rows("function", "show", "built")[0]["image"]
+        self.assertFalse(self.cluster.rows("image", "show", f"default/{root}")[0]["keeps_owners"])
+        deployed = self.cluster.deploy_files("reused", {}, image=root, command="[/bin/busybox, sh]", isolation="cell", sandbox="{}")
+        self.assertNotIn(b"earlier release", deployed.stderr)
+
     def test_without_a_mirror_and_without_capacity(self) -> None:
         self.assertRegex(self.falls_back("offline"), "the download failed.*trying mmdebstrap")
         self.cluster.skep("setting", "set", "builder.memory", "900Gi")
