@@ -281,7 +281,7 @@ NODISCARD struct status http_server_certificate_put(struct http_server *s, const
 int64_t http_server_certificate_expiry_s(const struct http_server *s);
 void http_server_resume_handshakes(struct http_server *s);
 /* For exercises. While the server is cut, clients see a machine that is off: connections time out,
- * and open ones are silent. End the cut before http_server_stop. */
+ * and open ones are silent until the cut's end closes them. End the cut before http_server_stop. */
 void http_server_cut(struct http_server *s, bool is_cut);
 /* Borrowed until the next http_server_certificate_put; NULL before the first. */
 const struct http_certificate *http_server_certificate(const struct http_server *s);

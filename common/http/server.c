@@ -84,11 +84,21 @@ static void handle_cut(const uv_tcp_t *tcp, bool is_cut)
 static void conn_cut(struct http_conn *c)
 {
     handle_cut(&c->tcp, c->server->is_cut);
+    c->was_cut = true;
+}
+
+/* As after a reboot. Its client's TCP has backed off, and would not be heard for long. */
+static void conn_close_if_cut(struct http_conn *c)
+{
+    if (c->was_cut) {
+        http_conn_close(c);
+    }
 }
 
 void http_server_cut(struct http_server *s, bool is_cut)
 {
     s->is_cut = is_cut;
+    s->has_cut_conns = true;
     for (const struct http_listener *li = s->listeners; li != NULL; li = li->next) {
         handle_cut(&li->tcp, is_cut);
     }
@@ -326,6 +336,10 @@ static void on_turn(uv_idle_t *turn)
     if (s->is_cut) {
         (void)uv_idle_stop(turn);
         return;
+    }
+    if (s->has_cut_conns) {
+        s->has_cut_conns = false;
+        each(s, conn_close_if_cut);
     }
     flush_all(s);
     for (unsigned i = 0; i < HANDSHAKES_PER_TURN && s->queues[HTTP_QUEUE_GREETING] != NULL; i++) {

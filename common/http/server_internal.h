@@ -39,7 +39,7 @@ struct http_conn {
     struct {
         struct http_conn *prev, *next; /* prev is NULL outside the queue */
     } queues[HTTP_QUEUE_MAX_];
-    bool secure, reading, client_done;
+    bool secure, reading, client_done, was_cut;
     uint16_t side_port;
     bool resets;                 /* closing the socket sends RST, also when the process is killed */
     int64_t state_ms, active_ms; /* since when it is in its state; its last read or write */
@@ -81,6 +81,7 @@ struct http_server {
     size_t listeners_count; /* of http_server_listen */
     bool crowded;           /* a listener may have a waiting client */
     bool is_cut;            /* by http_server_cut */
+    bool has_cut_conns;     /* the first turn after the cut closes them */
     struct http_conn *queues[HTTP_QUEUE_MAX_];
     uv_idle_t turn; /* runs while something is due, behind the loop's reads */
     uv_timer_t ticker;
