@@ -19,7 +19,7 @@ enum {
     CONNECT_MS = 2000, /* for each address */
     ANSWER_MS = 4000,
     INTERVAL_US = 250000,
-    CLIENT_MS = 8000, /* with the time in which a client gives up a silent gateway */
+    CLIENT_MS = 20000, /* above the time in which a client leaves a silent gateway */
     TOKEN_SPARE_MS = 30 * 60 * 1000,
     URL_BYTES = 1024,
 };

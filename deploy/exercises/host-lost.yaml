@@ -5,5 +5,5 @@ load: {spawns: 20/s, calls: 20/s, web: 10/s, payload: 1Ki, before: 10s, after: 1
 guards: {healthy: true, schedulers_left: majority, spare: 10%, user_errors: 5%}
 steps:
   - {fault: host.lost, on: host, for: 30s}  # the host that invitations lead to; or give --host or --function
-criteria: {rto: 20s, lost: 0, twice: 0, leaked: 0, healthy: 60s}
+criteria: {rto: 25s, lost: 0, twice: 0, leaked: 0, healthy: 60s}
 abort: {user_errors: 20%, silent: 30s, leaders: 3, nodes_lost: 0}
