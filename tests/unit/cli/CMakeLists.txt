@@ -92,7 +92,7 @@ add_test(NAME cli_package_commands_test COMMAND ${Python3_EXECUTABLE} -B ${CMAKE
 set_tests_properties(cli_manifest_namespace_test cli_package_commands_test PROPERTIES LABELS unit)
 skep_test(cli_lock_names_test SOURCES lock_names_test.c LINK skep_cli)
 skep_test(cli_weights_test SOURCES weights_test.c LINK skep_cli)
-foreach(part file run workload)
+foreach(part file hosts run workload)
   skep_test(cli_exercise_${part}_test SOURCES exercise_${part}_test.c LINK skep_cli)
 endforeach()
 target_compile_definitions(cli_exercise_file_test PRIVATE SHIPPED="${CMAKE_SOURCE_DIR}/deploy/exercises")
