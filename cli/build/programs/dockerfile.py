@@ -232,7 +232,8 @@ class Context:
         if not self.is_directory(path):
             return [{"file": self.index[path], "name": name}] if select([name], excludes) else []
         top = path + "/" if path else ""
-        return [{"file": self.index[top + each], "skip": len((self.base + top).encode())} for each in select([child[len(top):] for child in self.below(path)], excludes)]
+        skip = len((self.base + top).encode())
+        return [{"file": self.index[top + each], "skip": skip} for each in select([child[len(top):] for child in self.below(path)], excludes)]
 
     def is_archive(self, path: str) -> bool:
         """A builder may have only the name of a large file."""
