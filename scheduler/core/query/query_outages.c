@@ -1,7 +1,6 @@
 /* What exercises ask about functions: `outages` has their outages, and their instances on some
  * nodes. `stranded` lists the functions with traffic that cannot run without these nodes. */
 #include "common/manifest/web.h"
-#include "common/pki/host_list.h"
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/access/function_ports.h"
 #include "scheduler/core/access/gate.h"
@@ -14,7 +13,6 @@
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/core/scaling/pool_fit.h"
 
-#include <stdio.h>
 #include <string.h>
 
 enum { TRAFFIC_US = 60000000, DOWN_US = 3000000 };
@@ -60,17 +58,19 @@ static bool gateways_report_stalls(const struct core *c)
  * gateway's domain, its custom hosts, and its port on any host. */
 static void put_hosts(const struct core *c, struct table *t, const struct function_spec *spec)
 {
-    struct host_list hosts = {""};
-    char label[WEB_LABEL_BYTES_MAX + 1], host[sizeof label + HOST_LIST_ENTRY_BYTES];
+    struct line hosts = {.used = 0};
+    char label[WEB_LABEL_BYTES_MAX + 1];
+    const char *last = "";
     const bool has_label = status_is_ok(web_label_of(spec->name, label));
     for (const struct gateway *g = c->gateways; g != NULL && has_label; g = g->next) {
-        if (gateway_domain(c, g)[0] != '\0') {
-            (void)snprintf(host, sizeof host, "%s.%s", label, gateway_domain(c, g));
-            host_list_add(&hosts, host);
+        const char *domain = gateway_domain(c, g);
+        if (domain[0] != '\0' && strcmp(domain, last) != 0) {
+            line_say(&hosts, "%s%s.%s", hosts.used > 0 ? "," : "", label, domain);
+            last = domain;
         }
     }
     for (size_t i = 0; i < spec->web_hosts_count; i++) {
-        host_list_add(&hosts, spec->web_hosts[i].text);
+        line_say(&hosts, "%s%s", hosts.used > 0 ? "," : "", spec->web_hosts[i].text);
     }
     const struct catalog_function *f = catalog_function_find(&c->catalog, spec->name);
     put(t, "hosts", VALUE_TEXT, hosts.text);
