@@ -90,6 +90,9 @@ class Steps(StepCase):
         self.assertNotEqual(self.shell("edit", "cat /stamp"), stamp)
 
     def test_steps_that_read_a_stage_run_only_after_its_files_change(self) -> None:
+        def layers_count() -> int:
+            return sum("the digest of its sources" not in str(row) for row in self.cluster.rows("image", "list", "--all"))
+
         steps = f"""COPY make /make
                     RUN mkdir /out && cd /out && echo one >file && ln -s file link && . /make
                     FROM tiny:1
@@ -101,10 +104,11 @@ class Steps(StepCase):
         folder, everything = self.app("content", steps, make="true"), [2, 3, 5, 7, 8, 9]
         self.assertCountEqual(self.build(folder), everything)
         revision = self.revision
-        for edit in "date >/elsewhere", "touch -d 2001-01-01 file .":
+        for edit, args in ("date >/elsewhere", []), ("touch -d 2001-01-01 file .", ["--remote"]):
             (folder / "make").write_text(edit)
-            self.assertEqual((self.build(folder), self.revision), ([2, 3], revision), edit)
-        self.assertEqual((self.build(folder, "--remote"), self.revision), ([], revision))
+            layers = layers_count()
+            self.assertEqual((self.build(folder, *args), self.revision), ([2, 3], revision), edit)
+            self.assertEqual(layers_count(), layers + 2)
         self.cluster.skep("setting", "set", "builder.nodes", "has=none")  # No step could get a sandbox.
         try:
             for args in [], ["--plan"]:
@@ -382,7 +386,7 @@ class Faults(StepCase):
         for key, value in ("images.builder", "required"), ("tenant.default.isolation", "gvisor"):
             self.cluster.skep("setting", "set", key, value)
             self.addCleanup(self.cluster.skep, "setting", "set", key, "")
-        steps = "RUN dmesg > /kernel\nCOPY last /\n"
+        steps = "RUN dmesg > /kernel\nFROM tiny:1\nCOPY --from=0 /kernel /\nCOPY last /\n"
         self.fails(DENIED, "deploy", self.app("strict", steps, last="!"), says="Dockerfile:2: .*gvisor is required")
         self.build(self.app("strict", steps, "isolation: gvisor\n", last="!"))
         self.assertRegex(self.shell("strict", "cat /kernel /last"), "(?s)gVisor.*!$")
