@@ -283,10 +283,10 @@ static void a_check_is_hit_only_with_all_functions_that_it_may_call(void **state
     fault_begins(LOST("{nodes: 1}"), "1");
     assert_int_equal(user_functions_hit_check(&u, &t, 0, &spared), 0);
     assert_non_null(strstr(spared, "give --function"));
-    t.callees[0] = (struct trial_callees){{"other"}, 1, false};
+    t.callees[0] = (struct trial_callees){.names = {"other"}, .count = 1};
     assert_int_equal(user_functions_hit_check(&u, &t, 0, &spared), 0);
     assert_string_equal(spared, "no fault hit other");
-    t.callees[0] = (struct trial_callees){{"model"}, 1, false};
+    t.callees[0] = (struct trial_callees){.names = {"model"}, .count = 1};
     assert_int_equal(user_functions_hit_check(&u, &t, 0, &spared), STEP_BIT(0));
     workload_add(&t, SUBJECT_CHECK, "elsewhere")->served = STEP_BIT(0);
     (void)fault_ends();
@@ -299,7 +299,8 @@ static const char *verdict_with_check(const char *text, const char *callee, bool
     fault_begins(text, "1");
     second_passes("4", "1", "0");
     u.unseen_us = 20 * SECOND_US;
-    t.callees[0] = (struct trial_callees){{callee}, callee != NULL, is_assumed};
+    t.callees[0] = (struct trial_callees){
+        .names = {callee}, .count = callee != NULL, .are_assumed = is_assumed};
     struct subject *check = workload_add(&t, SUBJECT_CHECK, "check-1");
     check->hit = check->served = STEP_BIT(0);
     check->callees = &t.callees[0];
