@@ -76,6 +76,7 @@ nav:
   - Operations:
       - Install:
           - operate/one-machine.md
+          - operate/three-machines.md
           - operate/requirements.md
           - operate/host-check.md
           - operate/install.md

@@ -4,6 +4,7 @@
     sudo tests/hosts/machines.py up SITE HOST...    boots hosts, which run until `down`
     sudo tests/hosts/machines.py run SITE COMMAND   runs a command on the operator's workstation, where `ssh HOST` works
     sudo tests/hosts/machines.py reboot SITE HOST
+    sudo tests/hosts/machines.py power-off SITE HOST
     sudo tests/hosts/machines.py down SITE
 
 A site has its own mount, network and process namespaces, and its disks are overlays in memory, so it leaves only cgroups for `close` to remove.
@@ -64,6 +65,13 @@ systemctl --root base --quiet mask apt-daily.timer apt-daily-upgrade.timer conso
 : >base/etc/resolv.conf
 : >base/etc/apt/sources.list
 rm base/etc/apt/apt.conf.d/99needrestart
+
+# Daemons tell machines apart by the boot ID. A unit with a /proc of its own would see this kernel's ID instead of its host's.
+echo 'C /run/boot-id 444 - - - /proc/sys/kernel/random/boot_id' >base/etc/tmpfiles.d/boot-id.conf
+for unit in skep-scheduler skep-web; do
+    printf '[Service]\nBindReadOnlyPaths=/run/boot-id:/proc/sys/kernel/random/boot_id\n' |
+        install -D -m 644 /dev/stdin "base/usr/local/lib/systemd/system/$unit.service.d/boot-id.conf"
+done
 
 # cloud-init runs only on a host that has a seed, and asks no metadata service.
 touch base/etc/cloud/cloud-init.disabled
@@ -166,6 +174,11 @@ class Site:
             raise AssertionError(f"{shlex.join(words)} exited with {done.returncode}:\n{done.stdout}{done.stderr}")
         return done
 
+    def start(self, words):
+        """Starts a server on the workstation, which ends with the site."""
+        quiet = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.DEVNULL)
+        self.children.append(subprocess.Popen(self.command(words), start_new_session=True, **quiet))
+
     def ssh(self, host, script, **options):
         """Runs a shell script as root on a host."""
         return self.run(["ssh", "-o", "BatchMode=yes", host, f"sudo bash -euo pipefail -c {shlex.quote(script)}"], **options)
@@ -228,6 +241,11 @@ class Site:
         self.ssh(host, "systemctl reboot", check=False)  # The connection may end first.
         wait_for(lambda: self.boot_id(host) not in ("", before), f"{host} has rebooted", DEADLINE_S, 0.3)
 
+    def power_off(self, host):
+        """Ends all of a host's processes, and tells none of their peers."""
+        self.run(["ip", "link", "set", f"vb-{host}", "down"])
+        write(f"{cgroup_mounts()[0]}/{self.cgroup}/{host}/cgroup.kill", "1")
+
     def address(self, host):
         return next(line.split()[0] for line in read(self.path("hosts")).splitlines() if line.split()[1] == host)
 
@@ -280,6 +298,8 @@ def main(action="", name="", *words):
         os.execvp("nsenter", site.command(words, os.getcwd()))
     elif action == "reboot" and len(words) == 1:
         site.reboot(words[0])
+    elif action == "power-off" and len(words) == 1:
+        site.power_off(words[0])
     elif action == "down" and name:
         site.close()
     else:

@@ -20,10 +20,12 @@ import transcripts
 PAGE = read(f"{SOURCE}/docs/operate/one-machine.md").replace("192.168.1.20", f"{SUBNET}.11")
 PIP = "/usr/lib/python3/dist-packages/pip"
 # The ssh session that runs this stays open. An app in one file has egress, which needs a resolver's address, though none answers there.
+# Any user may add a name to the hosts file.
 STRIP = rf"""
 systemctl disable --quiet --now ssh
 rm /usr/sbin/sshd /usr/bin/ssh /usr/bin/openssl
 printf '127.0.0.1 localhost\n127.0.1.1 %s\n' "$(hostname)" >/run/hosts
+chmod 666 /run/hosts
 mount --bind /run/hosts /etc/hosts
 echo "nameserver {WORKSTATION}" >/etc/resolv.conf
 """
@@ -32,16 +34,25 @@ DONE = re.compile(rb"(.*)\nexit code (\d+) of the command\n", re.S)
 
 
 class Terminal:
-    """A user's shell on a host."""
+    """A user's shell."""
 
-    def __init__(self, test, host, user):
-        self.test, self.home = test, test.site.path(f"{host}/root/home/{user}")
-        self.shell = test.cleanups.enter_context(subprocess.Popen(test.site.command(["ssh", "-o", "BatchMode=yes", host, "bash"]), bufsize=0,
-                                                                  stdin=subprocess.PIPE, stdout=subprocess.PIPE))
+    def __init__(self, test, home, command, **options):
+        self.test, self.home = test, home
+        self.shell = test.cleanups.enter_context(subprocess.Popen(command, bufsize=0, stdin=subprocess.PIPE, stdout=subprocess.PIPE, **options))
         test.cleanups.callback(self.shell.kill)
-        self.run(f"sudo bash -e <<'END'\n{STRIP}id {user} || useradd --create-home --shell /bin/bash {user}\nEND")
-        self.shell.stdin.write(f"exec sudo --login --user {user} bash\n".encode())
-        check.assertEqual(self.run("whoami; ! command -v skep ssh openssl"), f"{user}\n")
+
+    @classmethod
+    def on_workstation(cls, test):
+        return cls(test, test.home, test.site.command(["bash"], test.home), env=test.environ)
+
+    @classmethod
+    def on_host(cls, test, host, user, is_alone=True):
+        """A host that is alone loses ssh, openssl and the other hosts' names."""
+        terminal = cls(test, test.site.path(f"{host}/root/home/{user}"), test.site.command(["ssh", "-o", "BatchMode=yes", host, "bash"]))
+        terminal.run(f"sudo bash -e <<'END'\n{STRIP if is_alone else ''}id {user} || useradd --create-home --shell /bin/bash {user}\nEND")
+        terminal.shell.stdin.write(f"exec sudo --login --user {user} bash\n".encode())
+        check.assertEqual(terminal.run(f"whoami; ! command -v skep {'ssh openssl' if is_alone else ''}"), f"{user}\n")
+        return terminal
 
     def run(self, command):
         code, output = self.enter(command)
@@ -58,9 +69,9 @@ class Terminal:
             output += more
         return int(done[2]), done[1].decode()
 
-    def type(self, heading, pasted=()):
+    def type(self, heading, pasted=(), page=PAGE):
         """Types a section of the page, and returns the last output. A command with ... is the line of `pasted` that it abbreviates."""
-        section = PAGE.split(f"\n## {heading}\n")[1].partition("\n## ")[0]
+        section = page.split(f"\n## {heading}\n")[1].partition("\n## ")[0]
         for language, block in re.findall(r"^```(\w+)\n(.*?)^```$", section, re.S | re.M):
             if language != "console":
                 path = block.split()[1]
@@ -68,7 +79,7 @@ class Terminal:
             for command, shown in re.findall(r"^\$ (.*)\n((?:(?!\$ ).*\n)*)", block, re.M):
                 if "..." in command:
                     (command,) = [line for line in pasted if transcripts.matches(command, line)]
-                if command.endswith(" list"):  # It shows what the cluster is still working on.
+                if command.endswith((" list", " show site")):  # It shows what the cluster is still working on.
                     self.test.wait(lambda: transcripts.matches(shown, self.run(command)), command)
                 output = self.run(command)
                 print(f"$ {command}\n{output}", end="", flush=True)
@@ -83,7 +94,7 @@ class OneMachine(lifecycle.Lifecycle):
         self.site.with_loop_devices = {"box"}
         self.boot(["box", "laptop"])
         shutil.copytree(PIP, self.site.path(f"laptop/root{PIP}"))
-        self.owner, self.colleague = Terminal(self, "box", "admin"), Terminal(self, "laptop", "bob")
+        self.owner, self.colleague = Terminal.on_host(self, "box", "admin"), Terminal.on_host(self, "laptop", "bob")
 
     def the_archive_makes_a_cluster(self):
         archive = subprocess.check_output([f"{SOURCE}/deploy/build-archive.py", "--from", self.build, self.home], text=True).strip()
