@@ -26,6 +26,7 @@
 #include <string.h>
 
 #define ANY ".NAME."
+#define GATEWAY_ANY "gateway.NAME."
 #define NAMESPACE_ANY "namespace.NAME."
 #define TENANT_ANY "tenant.NAME."
 
@@ -360,7 +361,7 @@ static const struct {
     {EXERCISES_SETTING, yes_or_no_check, UNIT_COUNT, "yes"},
     {FUNCTIONS_DOMAIN_SETTING, web_parent_check, UNIT_COUNT, ""},
     {FUNCTIONS_PORTS_SETTING, ports_check, UNIT_COUNT, PORT_RANGE_DEFAULT},
-    {GATEWAY_SETTINGS "NAME.names", hosts_check, UNIT_COUNT, ""},
+    {GATEWAY_ANY "names", hosts_check, UNIT_COUNT, ""},
     {GATEWAY_NAMES_SETTING, hosts_check, UNIT_COUNT, ""},
     {GPU_NAMES_SETTING, gpu_names_check, UNIT_COUNT, ""},
     {BUILT_IMAGES_SETTING, required_check, UNIT_COUNT, "optional"},
