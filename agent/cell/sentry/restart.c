@@ -152,6 +152,13 @@ static bool names_live_file(const struct call *c, greg_t address)
 
 enum { LARGE_FILE = 0100000 }; /* O_LARGEFILE, which musl adds to each open */
 
+/* The filter's own condition (open_rules). */
+static bool are_mediated_flags(greg_t flags)
+{
+    return (flags & (O_NONBLOCK | O_ACCMODE | O_DIRECTORY)) == O_NONBLOCK;
+}
+
+/* Stricter, since the argument may belong to another call. */
 static bool are_nonblocking_flags(greg_t argument)
 {
     const greg_t others = O_CLOEXEC | O_NOFOLLOW | O_NOCTTY | O_NOATIME | LARGE_FILE;
@@ -172,6 +179,10 @@ static bool are_openat2_arguments(const struct call *c, const greg_t *registers)
 static long open_number(const struct call *c, long number, const greg_t *registers)
 {
     const greg_t first = registers[REG_RDI], second = registers[REG_RSI];
+    if ((number == SYS_open && are_mediated_flags(second)) ||
+        (number == SYS_openat && are_mediated_flags(registers[REG_RDX]))) {
+        return number;
+    }
     if (number < 0 && are_openat2_arguments(c, registers)) {
         return SYS_openat2;
     }
@@ -179,8 +190,7 @@ static long open_number(const struct call *c, long number, const greg_t *registe
     if (is_openat && (are_nonblocking_flags(registers[REG_RDX]) || names_live_file(c, second))) {
         return SYS_openat;
     }
-    const bool is_open = number == SYS_open || (number < 0 && (second & LARGE_FILE) != 0);
-    if (is_open && are_nonblocking_flags(second)) {
+    if (number < 0 && (second & LARGE_FILE) != 0 && are_nonblocking_flags(second)) {
         return SYS_open;
     }
     return (number == SYS_open || number < 0) && names_live_file(c, first) ? SYS_open : -1;

@@ -335,10 +335,12 @@ static void a_signal_does_not_fail_an_open(void **state)
                   "how, root = struct.pack('3Q', 0, 0, 0), os.open('/', os.O_PATH)\n"
                   "ways = (lambda: libc.open(b'/proc/meminfo', 0),\n"
                   " lambda: libc.open(b'/dev/null', os.O_NONBLOCK),\n"
+                  " lambda: libc.open(b'/tmp/lock', os.O_NONBLOCK | os.O_CREAT, 0o600),\n"
+                  " lambda: libc.openat(root, b'dev', os.O_NONBLOCK | os.O_PATH),\n"
                   " lambda: libc.syscall(437, root, b'dev/null', how, ctypes.c_long(24)))\n"
-                  "for i in range(3000):\n"
-                  " signal.setitimer(signal.ITIMER_REAL, (1 + i % 50) / 1e6)\n"
-                  " os.close(ways[i % 3]())",
+                  "for i in range(5000):\n"
+                  " signal.setitimer(signal.ITIMER_REAL, (1 + i // 5 % 50) / 1e6)\n"
+                  " os.close(ways[i % 5]())",
                   false);
 }
 
