@@ -419,10 +419,9 @@ class Declarations(Case):
     def test_any_cloud_is_no_constraint(self):
         self.assertEqual(self.keys('cloud="auto"'), self.keys(""))
 
-    def test_an_image_has_terminals_unless_the_manifest_says_otherwise(self):
+    def test_an_image_has_terminals_and_network_interfaces_unless_the_manifest_says_otherwise(self):
         keys = self.keys('image=Image.debian_slim("3.11")')
-        self.assertEqual(keys["resources"]["terminal"], "yes")
-        self.assertNotIn("interfaces", keys["network"])  # The deploy decides, as for any image.
+        self.assertEqual((keys["resources"]["terminal"], keys["network"]["interfaces"]), ("yes", "yes"))
         stated = self.keys('image=Image.debian_slim("3.11"), manifest={"network": {"interfaces": "no"}, "resources": {"terminal": "no"}}')
         self.assertEqual((stated["network"]["interfaces"], stated["resources"]["terminal"]), ("no", "no"))
 

@@ -430,7 +430,8 @@ class Plan:
         keys["calls"] = calls
         if "image" in keys:
             keys["code"] = CODE_FOLDER
-            # The programs of an image expect terminals of a container, as a sandbox's commands do.
+            # The programs of an image expect these of a container. An older cluster's builder has no such default.
+            keys["network"]["interfaces"] = "yes"
             keys["resources"]["terminal"] = "yes"
         rules = function_rules.Rules(unit, given, members, self.names, self.is_public)
         rules.add_to(keys)
