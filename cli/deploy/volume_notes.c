@@ -128,7 +128,9 @@ static void cure_print(FILE *to, const struct function_spec *spec, const struct 
         (void)fprintf(to, "%s%s", i > 0 ? ", " : "", u->paths[i]);
         hides_code = hides_code || path_is_within(u->paths[i], spec_code_folder(spec));
     }
-    (void)fprintf(to, ", %s; to keep files there, %s:\n",
+    (void)fprintf(to,
+                  ", %s; to keep files there, %s (a new volume is empty, and hides the image's "
+                  "files):\n",
                   spec_root_wants_writable(spec) ? "whose files are lost when an instance stops"
                                                  : "which is read-only",
                   spec->volumes_count > 0 ? "merge this into its volumes"

@@ -86,6 +86,7 @@ class EntryPoints(ClusterCase):
             folder = self.project(name, f"isolation: {isolation}", User="app", WorkingDir="/app", Entrypoint=["count"], Cmd=["data"], Volumes=volumes)
             said = self.deploy(folder)
             self.assertIn("VOLUME /lib/own, where no volume can be mounted", said)
+            self.assertIn("a new volume is empty, and hides the image's files", said)
             self.assertNotIn("/tmp", said)
             self.assertEqual(self.cluster.call(name).strip(), b"1")
             self.paste(folder, *re.findall(r"(?m)^  (\S.*)", said))
