@@ -13,55 +13,73 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { LIST_VALID_US = 500 * 1000 };
+enum {
+    LIST_VALID_US = 500 * 1000,
+    OPEN_PORTS_VERSION = 21, /* of an agent */
+};
 
 /* Of a scheduler, an agent, and a gateway's two listeners. */
 static const uint16_t default_ports[] = {7400, 7401, 7402, 8443};
 
 /* ---- Skep's own ports ---- */
 
-static bool address_has_port(const char *address, uint16_t port)
+/* The ports of all daemons, so that a list of many rules costs one pass over the nodes. */
+struct port_set {
+    uint8_t bits[(UINT16_MAX + 1) / 8];
+};
+
+static void port_add(struct port_set *set, unsigned long port)
 {
-    const char *colon = strrchr(address, ':');
-    return colon != NULL && strtoul(colon + 1, NULL, 10) == port;
+    if (port <= UINT16_MAX) {
+        set->bits[port / 8] |= (uint8_t)(1u << port % 8);
+    }
 }
 
-static bool gateway_uses(const struct gateway *g, uint16_t port)
+static void address_add(struct port_set *set, const char *address)
 {
-    const struct web_gateway *said = &g->said;
-    return said->port == port || said->http_port == port || said->acme_port == port ||
-           address_has_port(said->router, port);
+    const char *colon = strrchr(address, ':');
+    if (colon != NULL) {
+        port_add(set, strtoul(colon + 1, NULL, 10));
+    }
+}
+
+static void daemon_ports_find(const struct core *c, struct port_set *out)
+{
+    memset(out, 0, sizeof *out);
+    for (size_t i = 0; i < sizeof default_ports / sizeof *default_ports; i++) {
+        port_add(out, default_ports[i]);
+    }
+    for (const struct catalog_setting *s = c->catalog.schedulers; s != NULL; s = s->hh.next) {
+        address_add(out, s->value);
+    }
+    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+        address_add(out, n->address);
+    }
+    for (const struct gateway *g = c->gateways; g != NULL; g = g->next) {
+        port_add(out, g->said.port);
+        port_add(out, g->said.http_port);
+        port_add(out, g->said.acme_port);
+        address_add(out, g->said.router);
+    }
+}
+
+static bool is_own(const struct core *c, const struct port_set *daemons, uint16_t port)
+{
+    const bool is_of_daemon = (daemons->bits[port / 8] & 1u << port % 8) != 0;
+    return is_of_daemon || function_ports_include(&c->catalog, port);
 }
 
 bool host_port_is_own(const struct core *c, uint16_t port)
 {
-    for (size_t i = 0; i < sizeof default_ports / sizeof *default_ports; i++) {
-        if (default_ports[i] == port) {
-            return true;
-        }
-    }
-    for (const struct catalog_setting *s = c->catalog.schedulers; s != NULL; s = s->hh.next) {
-        if (address_has_port(s->value, port)) {
-            return true;
-        }
-    }
-    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
-        if (address_has_port(n->address, port)) {
-            return true;
-        }
-    }
-    for (const struct gateway *g = c->gateways; g != NULL; g = g->next) {
-        if (gateway_uses(g, port)) {
-            return true;
-        }
-    }
-    return function_ports_include(&c->catalog, port);
+    struct port_set daemons;
+    daemon_ports_find(c, &daemons);
+    return is_own(c, &daemons, port);
 }
 
 /* ---- The list ---- */
 
 /* Finds the rules of a setting's value that open a port. Returns their number. */
-static size_t opening_rules(const struct core *c, const char *value,
+static size_t opening_rules(const struct core *c, const struct port_set *daemons, const char *value,
                             struct egress_rule out[MANIFEST_EGRESS_MAX])
 {
     struct setting_egress setting;
@@ -72,7 +90,7 @@ static size_t opening_rules(const struct core *c, const char *value,
     for (size_t i = 0; i < setting.count; i++) {
         struct egress_rule *rule = &out[count];
         if (status_is_ok(egress_rule_parse(setting.rules[i], rule, NULL)) &&
-            open_port_is_exact(rule) && !host_port_is_own(c, rule->port_first)) {
+            open_port_is_exact(rule) && !is_own(c, daemons, rule->port_first)) {
             count++;
         }
     }
@@ -86,7 +104,10 @@ bool host_port_is_open(const struct core *c, const char *function, const struct 
     qname_namespace(function, &space);
     (void)snprintf(key, sizeof key, NAMESPACE_SETTINGS "%s." EGRESS_WORD, space.text);
     struct egress_rule open[MANIFEST_EGRESS_MAX];
-    const size_t count = opening_rules(c, catalog_setting_find(&c->catalog, key, "none"), open);
+    struct port_set daemons;
+    daemon_ports_find(c, &daemons);
+    const size_t count =
+        opening_rules(c, &daemons, catalog_setting_find(&c->catalog, key, "none"), open);
     for (size_t i = 0; i < count; i++) {
         if (egress_rule_holds(rule, &open[i])) {
             return true;
@@ -97,6 +118,8 @@ bool host_port_is_open(const struct core *c, const char *function, const struct 
 
 static void list_write(const struct core *c, struct buffer *text)
 {
+    struct port_set daemons;
+    daemon_ports_find(c, &daemons);
     size_t listed = 0;
     for (const struct catalog_setting *s = c->catalog.settings; s != NULL; s = s->hh.next) {
         struct open_port port;
@@ -105,7 +128,7 @@ static void list_write(const struct core *c, struct buffer *text)
             continue;
         }
         struct egress_rule rules[MANIFEST_EGRESS_MAX];
-        const size_t count = opening_rules(c, s->value, rules);
+        const size_t count = opening_rules(c, &daemons, s->value, rules);
         for (size_t i = 0; i < count && listed < OPEN_PORTS_MAX; i++, listed++) {
             port.rule = rules[i];
             const struct status appended = open_port_append(&port, text);
@@ -130,12 +153,12 @@ static bool awaits_gateway(const struct core *c, struct core_time now)
     return is_away;
 }
 
-void host_ports_heartbeat(struct core *c, struct core_time now, const struct node *n)
+/* held is the digest of the list that the node has. */
+static void list_send(struct core *c, struct core_time now, const struct node *n, uint64_t held)
 {
     struct host_ports *known = &c->host_ports;
-    const uint64_t held = n->beat.open_ports;
-    const bool is_current = held == known->digest && now.mono_us < known->until_us;
-    if (held == 0 || is_current) {
+    const bool has_nothing_to_send = held == known->digest || known->is_withheld;
+    if (has_nothing_to_send && now.mono_us < known->until_us) {
         return;
     }
     struct buffer text = {0};
@@ -143,11 +166,25 @@ void host_ports_heartbeat(struct core *c, struct core_time now, const struct nod
     const struct bytes list = bytes_of(text.data, text.size);
     known->digest = open_ports_digest(list);
     known->until_us = now.mono_us + LIST_VALID_US;
-    const bool may_wait = list.size > 0 && awaits_gateway(c, now);
-    if (held != known->digest && !may_wait) {
+    known->is_withheld = list.size > 0 && awaits_gateway(c, now);
+    if (held != known->digest && !known->is_withheld) {
         const struct message m = {
             .type = MESSAGE_OPEN_PORT_LIST, .term = c->term, .open_port_list.text = list};
         c->env.send(c->env.data, n->peer, &m);
     }
     buffer_close(&text);
+}
+
+void host_ports_register(struct core *c, struct core_time now, const struct node *n)
+{
+    if (n->reads >= OPEN_PORTS_VERSION) {
+        list_send(c, now, n, open_ports_digest(bytes_of("", 0)));
+    }
+}
+
+void host_ports_heartbeat(struct core *c, struct core_time now, const struct node *n)
+{
+    if (n->beat.open_ports != 0) {
+        list_send(c, now, n, n->beat.open_ports);
+    }
 }

@@ -15,8 +15,11 @@ struct node;
 struct host_ports {
     uint64_t digest;
     uint64_t until_us; /* The list is then computed again. */
+    bool is_withheld;  /* until the ports of all gateways are known */
 };
 
+/* Sends the list, unless it is empty, to a node that is about to get its first instances. */
+void host_ports_register(struct core *c, struct core_time now, const struct node *n);
 /* Sends the list to a node whose last heartbeat named another list. */
 void host_ports_heartbeat(struct core *c, struct core_time now, const struct node *n);
 

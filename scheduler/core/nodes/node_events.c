@@ -350,6 +350,7 @@ void nodes_register(struct core *c, struct core_time now, uint64_t peer, const s
     if (n->silent) {
         silence_end(c, now, n);
     }
+    host_ports_register(c, now, n);
     reports_take(c, now, n, &m->node_register);
     nested_cancels_register(c, now, &m->node_register);
     if (m->node_register.gpu_count > 0) {

@@ -145,6 +145,25 @@ static void an_older_agent_gets_no_list(void **state)
     assert_int_equal(lists_sent, 1);
 }
 
+static void node_join(struct world *w, unsigned node, uint32_t version)
+{
+    agent_open(w, node);
+    core_agent_speaks(w->core, AGENT - 1 + node, version);
+    agent_register_empty(w, node);
+}
+
+static void a_new_agent_gets_the_list_before_its_first_heartbeat(void **state)
+{
+    struct world *w = *state;
+    node_join(w, 2, VERSION_LATEST);
+    user_admin(w, 7, "setting.set", "namespace.default.egress", "value", "10.0.0.5:5432");
+    world_tick(w, 1000);
+    node_join(w, 3, 20);
+    assert_int_equal(lists_sent, 0);
+    node_join(w, 4, VERSION_LATEST);
+    assert_string_equal(held, DATABASE);
+}
+
 #define LED(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 
 int main(void)
@@ -155,6 +174,7 @@ int main(void)
         LED(a_port_closes_when_skep_begins_to_use_it),
         LED(no_port_opens_while_a_gateway_is_away),
         LED(an_older_agent_gets_no_list),
+        LED(a_new_agent_gets_the_list_before_its_first_heartbeat),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
