@@ -96,3 +96,52 @@ const char *egress_ceiling_default(const struct egress_ceiling *ceiling)
 {
     return ceiling->value != NULL ? ceiling->value : EGRESS_INTERNET;
 }
+
+static bool rules_have(const struct setting_egress *rules, const char *text)
+{
+    for (size_t i = 0; i < rules->count; i++) {
+        if (strcmp(rules->rules[i], text) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Adds the rule both to the rules and to their text. False: it does not fit. */
+static bool rule_append(struct setting_egress *rules, struct buffer *text, const char *rule)
+{
+    if (rules->count == MANIFEST_EGRESS_MAX) {
+        return false;
+    }
+    const char *separator = rules->count == 0 ? "" : ", ";
+    (void)snprintf(rules->rules[rules->count++], EGRESS_RULE_BYTES, "%s", rule);
+    return status_is_ok(buffer_printf(text, "%s%s", separator, rule));
+}
+
+bool egress_ceiling_extend(const struct egress_ceiling *ceiling, const struct function_spec *spec,
+                           const struct setting_egress *added, struct buffer *out)
+{
+    const char *value = egress_ceiling_default(ceiling);
+    struct setting_egress rules;
+    if (!status_is_ok(setting_egress_parse(value, &rules, NULL)) ||
+        !status_is_ok(buffer_printf(out, "%s", rules.count > 0 ? value : ""))) {
+        return false;
+    }
+    for (size_t i = 0; ceiling->value == NULL && i < spec->egress_count; i++) {
+        struct egress_rule rule;
+        char own[EGRESS_RULE_BYTES];
+        if (!status_is_ok(egress_rule_parse(spec->egress[i].text, &rule, NULL))) {
+            return false;
+        }
+        egress_rule_format(&rule, own);
+        if (!rules_hold(&rules, own) && !rule_append(&rules, out, own)) {
+            return false;
+        }
+    }
+    for (size_t i = 0; i < added->count; i++) {
+        if (!rules_have(&rules, added->rules[i]) && !rule_append(&rules, out, added->rules[i])) {
+            return false;
+        }
+    }
+    return out->size < CATALOG_TEXT_BYTES_MAX;
+}

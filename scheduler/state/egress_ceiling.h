@@ -7,6 +7,7 @@
 #ifndef SCHEDULER_STATE_EGRESS_CEILING_H
 #define SCHEDULER_STATE_EGRESS_CEILING_H
 
+#include "common/buffer.h"
 #include "proto/message.h"
 #include "scheduler/state/settings.h"
 
@@ -32,5 +33,10 @@ void egress_ceiling_narrow(const struct egress_ceiling *ceiling, struct setting_
 
 /* The value of `default`, in the form of the setting. */
 const char *egress_ceiling_default(const struct egress_ceiling *ceiling);
+
+/* Writes a value for the namespace's own setting that has the added rules too. In place of no
+ * ceiling, it has `internet` and the function's rules. False: no setting can hold that value. */
+bool egress_ceiling_extend(const struct egress_ceiling *ceiling, const struct function_spec *spec,
+                           const struct setting_egress *added, struct buffer *out);
 
 #endif

@@ -54,53 +54,75 @@ static bool is_of_cluster(const struct server *s, const struct ip_range *r)
     return found || (local && is_of_this_machine(r));
 }
 
-static void notice_write(const struct server *s, const char *function,
-                         const struct egress_rule *rule, char out[ERRMSG_BYTES_MAX])
+static void notice_send(struct server *s, struct session *to, const struct message *deploy,
+                        const char *text)
 {
-    char blocked[EGRESS_RULE_BYTES];
-    egress_rule_format(rule, blocked);
-    if (host_port_is_own(s->core, rule->port_first)) {
-        (void)snprintf(out, ERRMSG_BYTES_MAX,
-                       "network.egress %s names a node or scheduler, and a port that Skep uses and "
-                       "never opens; to call other functions, name them in calls: and use import "
-                       "skep",
-                       blocked);
-        return;
-    }
-    struct egress_rule exact = *rule;
-    char wanted[EGRESS_RULE_BYTES];
+    /* skep-web finds the caller by the request's number. */
+    const struct message notice = {.type = MESSAGE_NOTICE,
+                                   .request = to->carrier != NULL ? deploy->request : 0,
+                                   .notice = {.text = text}};
+    session_send(s, to, &notice);
+}
+
+/* One command opens all ports, since a second command would replace the value of the first. The
+ * advice has no command if the command would be incomplete. */
+static void advice_write(const struct server *s, const struct function_spec *spec,
+                         const struct setting_egress *closed, char out[ERRMSG_BYTES_MAX])
+{
+    static const char fault[] = "names a node or scheduler, whose ports are closed to functions";
     struct name space;
-    exact.port_last = exact.port_first;
-    egress_rule_format(&exact, wanted);
-    qname_namespace(function, &space);
-    const struct egress_ceiling ceiling = egress_ceiling_of(core_catalog(s->core), function, NULL);
-    (void)snprintf(out, ERRMSG_BYTES_MAX,
-                   "network.egress %s names a node or scheduler, whose ports are closed to "
-                   "functions; an operator can open this port: skep setting set " NAMESPACE_SETTINGS
-                   "%s." EGRESS_WORD " \"%s, %s\"",
-                   blocked, space.text, egress_ceiling_default(&ceiling), wanted);
+    qname_namespace(spec->name, &space);
+    const struct egress_ceiling ceiling =
+        egress_ceiling_of(core_catalog(s->core), spec->name, NULL);
+    struct buffer value = {0};
+    int size = ERRMSG_BYTES_MAX;
+    if (egress_ceiling_extend(&ceiling, spec, closed, &value)) {
+        size = snprintf(out, ERRMSG_BYTES_MAX,
+                        "network.egress %s %s; an operator can open the port%s: skep setting "
+                        "set " NAMESPACE_SETTINGS "%s." EGRESS_WORD " \"%.*s\"",
+                        closed->rules[0], fault,
+                        ceiling.value == NULL ? ", and thereby limit the namespace to these rules"
+                                              : "",
+                        space.text, (int)value.size, (const char *)value.data);
+    }
+    buffer_close(&value);
+    if (size >= ERRMSG_BYTES_MAX) {
+        (void)snprintf(out, ERRMSG_BYTES_MAX,
+                       "network.egress %s %s; an operator can open each port by a rule in the "
+                       "setting " NAMESPACE_SETTINGS "%s." EGRESS_WORD,
+                       closed->rules[0], fault, space.text);
+    }
 }
 
 void egress_notices_send(struct server *s, struct session *to, const struct message *deploy)
 {
     const struct function_spec *spec = deploy->deploy.spec;
-    for (size_t i = 0;
-         i < spec->egress_count && i < MANIFEST_EGRESS_MAX && to->speaks.max >= ACCESS_VERSION;
-         i++) {
+    struct setting_egress closed = {.count = 0};
+    char text[ERRMSG_BYTES_MAX];
+    if (to->speaks.max < ACCESS_VERSION) {
+        return;
+    }
+    for (size_t i = 0; i < spec->egress_count && i < MANIFEST_EGRESS_MAX; i++) {
         struct egress_rule rule;
         if (!status_is_ok(egress_rule_parse(spec->egress[i].text, &rule, NULL)) ||
-            rule.to.bits != (rule.to.v6 ? IP_V6_BITS : IP_V4_BITS) || !is_of_cluster(s, &rule.to)) {
+            rule.to.bits != (rule.to.v6 ? IP_V6_BITS : IP_V4_BITS) || !is_of_cluster(s, &rule.to) ||
+            host_port_is_open(s->core, spec->name, &rule)) {
             continue;
         }
-        if (host_port_is_open(s->core, spec->name, &rule)) {
+        if (host_port_is_own(s->core, rule.port_first)) {
+            (void)snprintf(text, sizeof text,
+                           "network.egress %s names a node or scheduler, and a port that Skep uses "
+                           "and never opens; to call other functions, name them in calls: and use "
+                           "import skep",
+                           spec->egress[i].text);
+            notice_send(s, to, deploy, text);
             continue;
         }
-        char text[ERRMSG_BYTES_MAX];
-        notice_write(s, spec->name, &rule, text);
-        /* skep-web finds the caller by the request's number. */
-        const struct message notice = {.type = MESSAGE_NOTICE,
-                                       .request = to->carrier != NULL ? deploy->request : 0,
-                                       .notice = {.text = text}};
-        session_send(s, to, &notice);
+        rule.port_last = rule.port_first;
+        egress_rule_format(&rule, closed.rules[closed.count++]);
+    }
+    if (closed.count > 0) {
+        advice_write(s, spec, &closed, text);
+        notice_send(s, to, deploy, text);
     }
 }

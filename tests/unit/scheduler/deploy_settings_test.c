@@ -13,6 +13,7 @@
 #include "scheduler/state/isolation_policy.h"
 #include "tests/unit/scheduler/world.h"
 
+#include <stdio.h>
 #include <string.h>
 
 static struct text internet = {.text = "internet"};
@@ -124,6 +125,38 @@ static void a_step_gets_what_both_settings_allow(void **state)
     assert_string_equal(rules.rules[1], "203.0.113.7/32:443/tcp");
 }
 
+/* expected: NULL if no value is possible. */
+static void expect_extended(const char *ceiling, const char *expected)
+{
+    struct text own[] = {{"10.0.4.0/24:443/tcp"}, {"10.0.0.5/32:5432/tcp"}};
+    const struct function_spec spec = {.egress = own, .egress_count = 2};
+    const struct setting_egress added = {.rules = {"10.0.0.5/32:5432/tcp", "10.0.0.5/32:6379/tcp"},
+                                         .count = 2};
+    struct buffer value = {0};
+    assert_int_equal(
+        egress_ceiling_extend(&(struct egress_ceiling){.value = ceiling}, &spec, &added, &value),
+        expected != NULL);
+    if (expected != NULL) {
+        assert_int_equal(value.size, strlen(expected));
+        assert_memory_equal(value.data, expected, value.size);
+        assert_int_equal(setting_check("namespace.a.egress", expected, NULL).code, STATUS_OK);
+    }
+    buffer_close(&value);
+}
+
+static void the_advised_ceiling_is_valid_and_complete(void **state)
+{
+    (void)state;
+    expect_extended(NULL,
+                    "internet, 10.0.4.0/24:443/tcp, 10.0.0.5/32:5432/tcp, 10.0.0.5/32:6379/tcp");
+    expect_extended("none", "10.0.0.5/32:5432/tcp, 10.0.0.5/32:6379/tcp");
+    expect_extended("10.0.0.0/8:6379 10.0.0.5:5432",
+                    "10.0.0.0/8:6379 10.0.0.5:5432, 10.0.0.5/32:6379/tcp");
+    char nearly_full[240];
+    (void)snprintf(nearly_full, sizeof nearly_full, "%230s", "internet");
+    expect_extended(nearly_full, NULL);
+}
+
 /* data: the cluster's only model; empty without GPUs. */
 static bool has_model(const void *data, const char *name)
 {
@@ -177,6 +210,7 @@ int main(void)
         WORLD_TEST(a_lowered_ceiling_stops_nothing_and_is_explained),
         WORLD_TEST(a_rule_must_lie_within_one_of_the_ceiling),
         cmocka_unit_test(a_step_gets_what_both_settings_allow),
+        cmocka_unit_test(the_advised_ceiling_is_valid_and_complete),
         cmocka_unit_test(gpu_names_are_mapped),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
