@@ -4,10 +4,12 @@
 #include "common/file.h"
 
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
-enum { MOUNTINFO_BYTES_MAX = 4 << 20, LINE_BYTES = 4096 };
+enum { MOUNTINFO_BYTES_MAX = 4 << 20, LINE_BYTES = 4096, LINKS_MAX = 40 };
 
 uint64_t own_machine_id(void)
 {
@@ -100,13 +102,84 @@ struct directory_source own_machine_source_parse(const char *mountinfo, const ch
     return source;
 }
 
+/* A walk along a path, one name at a time. */
+struct walk {
+    char done[PATH_MAX]; /* without links; "" is the root */
+    char rest[PATH_MAX];
+    unsigned links;
+    bool is_remote; /* It has passed a filesystem that is not local. */
+};
+
+static void walk_up(struct walk *w)
+{
+    char *slash = strrchr(w->done, '/');
+    if (slash != NULL) {
+        *slash = '\0';
+    }
+}
+
+/* Puts the target of a link in the place of the last name. False: too long, or a loop. */
+static bool link_follow(struct walk *w)
+{
+    char target[PATH_MAX];
+    const ssize_t size = readlink(w->done, target, sizeof target);
+    if (size <= 0) {
+        return true;
+    }
+    const size_t rest_bytes = strlen(w->rest) + 1;
+    if (++w->links > LINKS_MAX || (size_t)size + rest_bytes > sizeof w->rest) {
+        return false;
+    }
+    memmove(w->rest + size, w->rest, rest_bytes);
+    memcpy(w->rest, target, (size_t)size);
+    if (target[0] == '/') {
+        w->done[0] = '\0';
+    } else {
+        walk_up(w);
+    }
+    return true;
+}
+
+/* Reads links only on local filesystems, since another filesystem may never answer. */
+static bool walk_step(struct walk *w, const char *mountinfo)
+{
+    const char *name = w->rest + strspn(w->rest, "/");
+    const size_t size = strcspn(name, "/"), used = strlen(w->done);
+    const bool is_dots = size <= 2 && strspn(name, ".") == size;
+    if (used + 1 + size >= sizeof w->done) {
+        return false;
+    }
+    if (!is_dots) {
+        w->done[used] = '/';
+        memcpy(w->done + used + 1, name, size);
+        w->done[used + 1 + size] = '\0';
+    } else if (size == 2) {
+        walk_up(w);
+    }
+    memmove(w->rest, name + size, strlen(name + size) + 1);
+    w->is_remote = w->is_remote || !own_machine_source_parse(mountinfo, w->done).is_local;
+    return is_dots || w->is_remote || link_follow(w);
+}
+
+struct directory_source own_machine_source_follow(const char *mountinfo, const char *path)
+{
+    struct walk w = {.links = 0};
+    (void)snprintf(w.rest, sizeof w.rest, "%s", path);
+    while (w.rest[0] != '\0') {
+        if (!walk_step(&w, mountinfo)) {
+            return (struct directory_source){.is_local = false};
+        }
+    }
+    return own_machine_source_parse(mountinfo, w.done);
+}
+
 struct directory_source own_machine_source(const char *path)
 {
     struct directory_source source = {.is_local = false};
     struct buffer text = {0};
     AUTO_CLOSE int fd = open("/proc/self/mountinfo", O_RDONLY | O_CLOEXEC);
     if (fd >= 0 && file_read_all(fd, MOUNTINFO_BYTES_MAX, &text)) {
-        source = own_machine_source_parse((const char *)text.data, path);
+        source = own_machine_source_follow((const char *)text.data, path);
     }
     buffer_close(&text);
     return source;
