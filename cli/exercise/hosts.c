@@ -82,10 +82,11 @@ static void daemon_take(void *data, const struct record *row)
               record_value(row, "machine"));
 }
 
-/* The view shows the other kinds for any set of targets, and not only for one machine. */
+/* The view shows the other kinds for any set of targets, and not only for one machine.
+ * The exercise visits the URLs itself. */
 void hosts_holding_add(struct trial *t, const struct record *row)
 {
-    static const char *const in_view[] = {"everything", "quorum", "gateway", "nodes"};
+    static const char *const in_view[] = {"everything", "quorum", "gateway", "nodes", "urls"};
     const char *host = hosts_find(t, record_value(row, "machine"));
     for (size_t i = 0; i < sizeof in_view / sizeof in_view[0]; i++) {
         host = record_is(row, "kind", in_view[i]) ? NULL : host;

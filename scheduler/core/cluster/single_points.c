@@ -3,11 +3,13 @@
 #include "common/mem.h"
 #include "proto/builders.h"
 #include "proto/volumes.h"
+#include "scheduler/core/access/gateway_urls.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/applications.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/scaling/pool_fit.h"
+#include "scheduler/state/settings.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -33,11 +35,19 @@ struct placed_node {
     struct machine *machine;
 };
 
+/* An address from which a machine's daemons connect. */
+struct host {
+    const char *address;
+    struct machine *machine;
+    UT_hash_handle hh;
+};
+
 struct search {
     const struct core *core;
     const struct machine_facts *facts;
     struct arena *arena;
     struct machine *machines;
+    struct host *hosts;
     struct machine **of_daemon;
     struct placed_node *nodes; /* the ready ones */
     size_t nodes_count;
@@ -117,6 +127,20 @@ static struct machine *machine_put(struct search *s, const struct connected_daem
     return m;
 }
 
+static void host_put(struct search *s, const struct connected_daemon *d, struct machine *m)
+{
+    char address[HOST_BYTES];
+    struct host *h;
+    host_of(d->address, address);
+    HASH_FIND_STR(s->hosts, address, h);
+    if (h == NULL) {
+        h = mem_must(arena_zalloc(s->arena, 1, sizeof *h));
+        h->address = text_copy(s, address);
+        h->machine = m;
+        HASH_ADD_KEYPTR(hh, s->hosts, h->address, strlen(h->address), h);
+    }
+}
+
 static void machines_list(struct search *s)
 {
     const size_t count = s->facts->daemons_count;
@@ -127,6 +151,7 @@ static void machines_list(struct search *s)
         const struct node *n = d->role == ROLE_AGENT ? node_find(s->core, d->name) : NULL;
         struct machine *m = machine_put(s, d);
         s->of_daemon[i] = m;
+        host_put(s, d, m);
         m->voters += d->votes;
         m->gateways += d->role == ROLE_WEB;
         m->has_ca_key = m->has_ca_key || d->has_ca_key;
@@ -139,15 +164,23 @@ static void machines_list(struct search *s)
 /* own is the machine that uses the address. NULL: the address is outside the cluster. */
 static struct machine *machine_at(const struct search *s, const char *address, struct machine *own)
 {
-    char host[HOST_BYTES], other[HOST_BYTES];
+    char host[HOST_BYTES];
     host_of(address, host);
     if (strncmp(host, "127.", strlen("127.")) == 0 || strcmp(host, "::1") == 0 ||
         strcmp(host, "localhost") == 0) {
         return own;
     }
+    const struct host *h;
+    HASH_FIND_STR(s->hosts, host, h);
+    return h != NULL ? h->machine : NULL;
+}
+
+/* NULL: the daemon is not connected. */
+static struct machine *machine_of(const struct search *s, enum role role, const char *name)
+{
     for (size_t i = 0; i < s->facts->daemons_count; i++) {
-        host_of(s->facts->daemons[i].address, other);
-        if (strcmp(host, other) == 0) {
+        const struct connected_daemon *d = &s->facts->daemons[i];
+        if (d->role == role && strcmp(d->name, name) == 0) {
             return s->of_daemon[i];
         }
     }
@@ -192,6 +225,29 @@ static void ca_key_check(struct search *s)
     }
 }
 
+/* Skep's clients try each gateway, but a browser knows only the host in its URL. */
+static void urls_check(struct search *s)
+{
+    const struct core *c = s->core;
+    const struct gateway *named = gateway_for_urls(c);
+    const char *host = named != NULL ? gateway_api_host(named) : NULL;
+    if (host == NULL || catalog_setting_find(&c->catalog, GATEWAY_NAMES_SETTING, NULL) != NULL) {
+        return;
+    }
+    struct holders h = {0};
+    for (const struct gateway *g = c->gateways; g != NULL; g = g->next) {
+        const char *its_host = gateway_api_host(g);
+        if (its_host != NULL && strcmp(its_host, host) == 0) {
+            holders_add(&h, machine_of(s, ROLE_WEB, g->name.text));
+        }
+    }
+    point_add(s, holders_only(&h),
+              (struct single_point){.kind = "urls",
+                                    .what = "the address in URLs",
+                                    .remedy = "point a DNS name at all gateways, and run skep "
+                                              "setting set " GATEWAY_NAMES_SETTING " NAME"});
+}
+
 static void gateways_check(struct search *s)
 {
     struct holders h = {0};
@@ -202,6 +258,9 @@ static void gateways_check(struct search *s)
               (struct single_point){.kind = "gateway",
                                     .what = "a gateway",
                                     .remedy = "run a gateway (the role web) on another machine"});
+    if (h.several) {
+        urls_check(s);
+    }
 }
 
 /* ---- Data ---- */
@@ -246,11 +305,8 @@ static void backups_check(struct search *s)
     if (f->backups_server != NULL) {
         holder = machine_at(s, f->backups_server, s->machines);
     }
-    for (size_t i = 0; i < f->daemons_count && f->backups_scheduler != NULL; i++) {
-        const struct connected_daemon *d = &f->daemons[i];
-        if (d->role == ROLE_SCHEDULER && strcmp(d->name, f->backups_scheduler) == 0) {
-            holder = s->of_daemon[i];
-        }
+    if (f->backups_scheduler != NULL) {
+        holder = machine_of(s, ROLE_SCHEDULER, f->backups_scheduler);
     }
     point_add(s, holder,
               (struct single_point){.kind = "backups",
@@ -482,6 +538,7 @@ const struct single_point *single_points_find(const struct core *c,
         DL_CONCAT(all, m->points);
     }
     HASH_CLEAR(hh, s.machines);
+    HASH_CLEAR(hh, s.hosts);
     return all;
 }
 

@@ -1,6 +1,7 @@
 /* Questions about web endpoints: a function's URL, why it has none, and the domains. No answer
  * holds a key. */
 #include "common/manifest/web.h"
+#include "scheduler/core/access/gateway_urls.h"
 #include "scheduler/core/access/gateways.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
@@ -20,74 +21,10 @@ static bool host_is_served(const struct core *c, const char *function, const cha
     return domains_grant(&c->catalog, function, host) && gateways_reserving(c, host) == NULL;
 }
 
-/* The catalog lists its gateways in the order in which they joined. */
-static size_t place_among_members(const struct core *c, const struct gateway *g)
-{
-    size_t before = 0;
-    for (const struct catalog_setting *m = c->catalog.gateways;
-         m != NULL && strcmp(m->key, g->name.text) != 0; m = m->hh.next) {
-        before++;
-    }
-    return before;
-}
-
-static int url_rank(const struct core *c, const struct gateway *g)
-{
-    return gateway_domain(c, g)[0] != '\0' ? 2 : g->said.serves_ports;
-}
-
-/* A skep-web with a functions.domain comes first, and then the oldest member. So URLs change
- * neither when a gateway is added, nor with the order in which the gateways connect. */
-static bool is_better_for_urls(const struct core *c, const struct gateway *g,
-                               const struct gateway *other)
-{
-    if (url_rank(c, g) != url_rank(c, other)) {
-        return url_rank(c, g) > url_rank(c, other);
-    }
-    if (place_among_members(c, g) != place_among_members(c, other)) {
-        return place_among_members(c, g) < place_among_members(c, other);
-    }
-    return strcmp(g->name.text, other->name.text) < 0;
-}
-
-/* NULL: no gateway is connected. */
-static const struct gateway *gateway_for_urls(const struct core *c)
-{
-    const struct gateway *best = NULL;
-    for (const struct gateway *g = c->gateways; g != NULL; g = g->next) {
-        if (best == NULL || is_better_for_urls(c, g, best)) {
-            best = g;
-        }
-    }
-    return best;
-}
-
 /* Whether the skep-web belongs to a development cluster. */
 static bool is_local(const struct core *c, const struct gateway *g)
 {
     return g->said.local_port != 0 && web_host_is_within(gateway_domain(c, g), "localhost");
-}
-
-static bool listens_on_loopback(const struct gateway *g)
-{
-    return strncmp(g->said.host, "127.", strlen("127.")) == 0 || strcmp(g->said.host, "[::1]") == 0;
-}
-
-/* NULL: none is known. The first host is the name of the skep-web, which need not be in DNS. */
-static const char *api_host(const struct gateway *g)
-{
-    const struct text *hosts = g->said.hosts;
-    for (size_t i = 1; i < g->said.hosts_count; i++) {
-        if (hosts[i].text[0] != '*') {
-            return hosts[i].text;
-        }
-    }
-    const bool has_host = g->said.host[0] != '\0';
-    if ((!has_host || listens_on_loopback(g)) && g->said.hosts_count > 0 &&
-        strchr(hosts[0].text, '.') != NULL) {
-        return hosts[0].text;
-    }
-    return has_host ? g->said.host : NULL;
 }
 
 /* The host by which the user has reached a gateway is known to work. The names of the API belong to
@@ -97,7 +34,7 @@ static const char *port_host(const struct core *c, const struct gateway *g)
     if (c->gate.asker != NULL && c->gate.asker->host[0] != '\0') {
         return c->gate.asker->host;
     }
-    const char *host = listens_on_loopback(g) ? g->said.host : api_host(g);
+    const char *host = gateway_listens_on_loopback(g) ? g->said.host : gateway_api_host(g);
     return host != NULL ? host : g->name.text;
 }
 
@@ -154,7 +91,7 @@ void put_url(const struct core *c, struct table *t, const struct function_spec *
 void put_gateway(const struct core *c, struct table *t)
 {
     const struct gateway *g = gateway_for_urls(c);
-    const char *host = g != NULL ? api_host(g) : NULL;
+    const char *host = g != NULL ? gateway_api_host(g) : NULL;
     host = host == NULL && g != NULL && is_local(c, g) ? "127.0.0.1" : host;
     struct line url = {.used = 0};
     if (host != NULL) {

@@ -113,6 +113,35 @@ static void two_gateways_on_a_machine_are_no_redundancy(void **state)
                         "only h1 has a gateway and the newest backups; only h3 has the CA's key");
 }
 
+static void gateway_connect(struct world *w, unsigned daemon, const char *host)
+{
+    struct identity who = {.role = ROLE_WEB};
+    (void)snprintf(who.name.text, sizeof who.name.text, "%s", daemons[daemon].name);
+    struct text hosts[] = {{who.name.text}, {host}};
+    struct web_gateway said = {.domain = "", .certificate = "", .hosts = hosts, .hosts_count = 2};
+    const struct message m = {.type = MESSAGE_WEB_LIST_GET,
+                              .request = 9,
+                              .web_list_get = {.after = "", .gateway = &said}};
+    core_peer_open(w->core, w->now, daemon, &who);
+    core_receive(w->core, w->now, daemon, &m);
+}
+
+static void urls_need_a_name_for_all_gateways(void **state)
+{
+    gateway_connect(*state, W1, "10.0.0.1");
+    gateway_connect(*state, W2, "10.0.0.2");
+    expect_points(*state, "urls=h1");
+    user_admin(*state, 7, "setting.set", "gateways.names", "value", "skep.example.com");
+    expect_points(*state, "");
+}
+
+static void gateways_may_have_their_common_name_from_their_files(void **state)
+{
+    gateway_connect(*state, W1, "skep.example.com");
+    gateway_connect(*state, W2, "skep.example.com");
+    expect_points(*state, "");
+}
+
 static void older_daemons_with_one_address_share_a_machine(void **state)
 {
     daemons[W1] = (struct connected_daemon){ROLE_WEB, "w1", 0, "10.0.0.9:1", false, false};
@@ -214,6 +243,8 @@ int main(void)
         TEST(two_schedulers_on_a_machine_hold_the_quorum),
         TEST(with_a_scheduler_down_each_other_holds_the_quorum),
         TEST(two_gateways_on_a_machine_are_no_redundancy),
+        TEST(urls_need_a_name_for_all_gateways),
+        TEST(gateways_may_have_their_common_name_from_their_files),
         TEST(older_daemons_with_one_address_share_a_machine),
         TEST(a_server_of_backups_counts_only_inside_the_cluster),
         TEST(volumes_on_a_local_disk_stay_single_when_exported),

@@ -1,0 +1,68 @@
+#include "scheduler/core/access/gateway_urls.h"
+
+#include "scheduler/core/base/core_internal.h"
+
+#include <string.h>
+
+/* The catalog lists its gateways in the order in which they joined. */
+static size_t place_among_members(const struct core *c, const struct gateway *g)
+{
+    size_t before = 0;
+    for (const struct catalog_setting *m = c->catalog.gateways;
+         m != NULL && strcmp(m->key, g->name.text) != 0; m = m->hh.next) {
+        before++;
+    }
+    return before;
+}
+
+static int url_rank(const struct core *c, const struct gateway *g)
+{
+    return gateway_domain(c, g)[0] != '\0' ? 2 : g->said.serves_ports;
+}
+
+/* A skep-web with a functions.domain comes first, and then the oldest member. So URLs change
+ * neither when a gateway is added, nor with the order in which the gateways connect. */
+static bool is_better_for_urls(const struct core *c, const struct gateway *g,
+                               const struct gateway *other)
+{
+    if (url_rank(c, g) != url_rank(c, other)) {
+        return url_rank(c, g) > url_rank(c, other);
+    }
+    if (place_among_members(c, g) != place_among_members(c, other)) {
+        return place_among_members(c, g) < place_among_members(c, other);
+    }
+    return strcmp(g->name.text, other->name.text) < 0;
+}
+
+const struct gateway *gateway_for_urls(const struct core *c)
+{
+    const struct gateway *best = NULL;
+    for (const struct gateway *g = c->gateways; g != NULL; g = g->next) {
+        if (best == NULL || is_better_for_urls(c, g, best)) {
+            best = g;
+        }
+    }
+    return best;
+}
+
+bool gateway_listens_on_loopback(const struct gateway *g)
+{
+    return strncmp(g->said.host, "127.", strlen("127.")) == 0 || strcmp(g->said.host, "[::1]") == 0;
+}
+
+/* The first host is the name of the skep-web, which need not be in DNS. */
+const char *gateway_api_host(const struct gateway *g)
+{
+    const struct text *hosts = g->said.hosts;
+    for (size_t i = 1; i < g->said.hosts_count; i++) {
+        if (hosts[i].text[0] != '*') {
+            return hosts[i].text;
+        }
+    }
+    const bool has_host = g->said.host[0] != '\0';
+    if ((!has_host || gateway_listens_on_loopback(g)) && g->said.hosts_count > 0 &&
+        strchr(hosts[0].text, '.') != NULL) {
+        return hosts[0].text;
+    }
+    return has_host ? g->said.host : NULL;
+}
