@@ -13,8 +13,8 @@ _COMPOSE_NAME = re.compile(r"((.*-)?compose|docker-stack)([.-].*)?\.ya?ml", re.I
 _DOCKERFILE_NAME = re.compile(r"(.*\.)?(dockerfile|containerfile)([.-].*)?", re.I)
 _COMPOSE_ADVICE = (
     "Skep does not read Compose files. For each service that serves HTTP or runs as a job, run "
-    "skep init and skep deploy in the directory of its Dockerfile. Databases and queue workers "
-    "run outside Skep; see docs/guides/images.md#databases-and-queue-workers"
+    "skep deploy in the directory of its Dockerfile. Databases and queue workers run outside "
+    "Skep; see docs/guides/images.md#databases-and-queue-workers"
 )
 
 
