@@ -137,6 +137,9 @@ static void batch_fail(struct gateway *g, struct batch *b)
         search_fail(g, b, &f);
         return;
     }
+    if (b->probe && f.fate != GATEWAY_REFUSED) {
+        known_gateways_demote(&g->known, &b->post.route);
+    }
     if (b->probe || f.fate != GATEWAY_REFUSED) {
         down(g, &f);
     }
@@ -173,6 +176,9 @@ static void answer_take(struct gateway *g, struct batch *b, const struct message
     if (leaderless_why(m) != NULL) {
         struct gateway_failure f = {.fate = GATEWAY_AGAIN, .reached = true};
         f.code = status_fail(&f.why, STATUS_UNAVAILABLE, "%s", leaderless_why(m)).code;
+        if (b->probe) { /* Only this gateway may be cut off from the leader. */
+            known_gateways_demote(&g->known, &b->post.route);
+        }
         down(g, &f);
     } else if (b->probe) {
         g->ready = true;

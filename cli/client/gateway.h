@@ -6,8 +6,9 @@
  * gateway is ready, and until then a harmless probe takes the failures. Messages of one turn of the
  * loop share a post. Spawns reach the leader in the order in which they are sent.
  *
- * A probe that gets no response goes to each other known gateway in turn (known_gateways.h). A
- * silent request starts a probe too, and is given up once another gateway serves instead.
+ * A probe that gets no response, or finds no leader, goes to each other known gateway in turn
+ * (known_gateways.h). A silent request starts a probe too, and is given up once another gateway
+ * serves instead.
  *
  * Thread: the loop's. No callback comes from inside a function of this header. */
 #ifndef CLI_CLIENT_GATEWAY_H

@@ -290,9 +290,24 @@ bool known_gateways_advance(const struct known_gateways *k, struct gateway_searc
     return s->tried < k->count || s->is_url_slow;
 }
 
+static const char *address_of_route(const struct known_gateways *k, const struct https_route *route)
+{
+    return route->address[0] != '\0' ? route->address : k->given.text;
+}
+
+void known_gateways_demote(struct known_gateways *k, const struct https_route *route)
+{
+    for (size_t i = index_of(k->order, k->count, address_of_route(k, route)); i + 1 < k->count;
+         i++) {
+        const struct gateway_address demoted = k->order[i];
+        k->order[i] = k->order[i + 1];
+        k->order[i + 1] = demoted;
+    }
+}
+
 void known_gateways_prefer(struct known_gateways *k, const struct https_route *route)
 {
-    const char *address = route->address[0] != '\0' ? route->address : k->given.text;
+    const char *address = address_of_route(k, route);
     const size_t index = index_of(k->order, k->count, address);
     if (index == k->count) {
         return;

@@ -62,5 +62,7 @@ bool known_gateways_advance(const struct known_gateways *k, struct gateway_searc
                             const struct https_route *failed, bool timed_out);
 /* The gateway has answered, so it is tried first from now on, also by later commands. */
 void known_gateways_prefer(struct known_gateways *k, const struct https_route *route);
+/* The gateway answers but does not serve, so it is tried last from now on. */
+void known_gateways_demote(struct known_gateways *k, const struct https_route *route);
 
 #endif

@@ -51,6 +51,7 @@ const SHORT_CONNECT_MS = 2000; // for each step of a connection, if another gate
 const QUIET_MS = 4000; // After this silence, a request checks whether its gateway is still there.
 const PREFERENCE_S = 3600; // Afterwards a new process tries the given URL first again.
 const GATEWAYS_MAX = 64;
+const MOVES_MAX = 2; // Further gateways that a request tries when one has no leader. Two addresses may be of one gateway.
 const ANSWER_MS = 30_000; // beyond the time that a request asks the server to wait
 const GRACE_MS = 1000; // the silence that ends a request once the caller's timeout has passed
 const CALL_GRACE_MS = GRACE_MS + 1500; // the same for a call: the leader waits up to 1.5 s for the instance before it reports a timeout
@@ -121,8 +122,9 @@ const OF_REQUEST = new Map([
   ...["INVALID", "EXISTS", "CONFLICT", "UNSUPPORTED"].map((code) => [code, Invalid]),
 ]);
 
-// What the client notes on an error for its own use: the HTTP status, that no connection was made, and that the caller's timeout passed without an answer.
-const [STATUS, UNSENT, EXPIRED] = [Symbol("status"), Symbol("unsent"), Symbol("expired")];
+// What the client notes on an error for its own use: the HTTP status, that no connection was made, that the caller's timeout passed without an answer,
+// and that the gateway has no leader.
+const [STATUS, UNSENT, EXPIRED, LEADERLESS] = [Symbol("status"), Symbol("unsent"), Symbol("expired"), Symbol("leaderless")];
 const marked = (error, mark, value = true) => Object.defineProperty(error, mark, { value, configurable: true });
 
 // Of a problem, an item of a batch, or an outcome.
@@ -612,6 +614,11 @@ class Gateways {
     return this.hasSeveral ? this.#shortMs : CONNECT_MS;
   }
 
+  // Whether a known gateway has the URL. Only the cluster's CA can prove that it is ours.
+  isOfCluster(url) {
+    return Boolean(this.#rules?.hasClusterCa) && this.order.some(({ address }) => [bare(url), `${bare(url)}:443`].includes(`https://${address}`));
+  }
+
   learn(header) {
     if (!this.#url || !header || header === this.#header) return;
     this.#header = header;
@@ -625,6 +632,16 @@ class Gateways {
     gateway.noteAnswer();
     this.#shortMs = Math.min(CONNECT_MS, Math.max(SHORT_CONNECT_MS, 2 * ms));
     this.order = [gateway, ...this.#without(gateway)];
+    this.#prefer(gateway);
+  }
+
+  // Only this gateway may be cut off from the leader, so later processes avoid it too.
+  noteNoLeader(gateway) {
+    this.noteFailure(gateway);
+    this.#prefer(this.order[0]);
+  }
+
+  #prefer(gateway) {
     if (gateway === this.#preferred) return;
     [this.#preferred, this.#preferredUntil] = [gateway, Math.floor(Date.now() / 1000) + PREFERENCE_S];
     this.#save();
@@ -1046,6 +1063,7 @@ function fitted(request, ticket) {
 class Link {
   #given;
   #token;
+  #ca;
   #reachedAt = -Infinity; // when the server last answered
   #failure = { at: -Infinity }; // the last attempt to connect that failed
 
@@ -1062,6 +1080,7 @@ class Link {
     this.patience = patience;
     this.#given = given;
     this.#token = found.token;
+    this.#ca = found.ca;
     this.gateways = new Gateways(new Gateway(parts.hostname, port, { url: found.url, name: host, authority: parts.host, proxy }));
     const hasPrefix = bare(parts.pathname) !== ""; // Only a proxy has one.
     if (secure && !hasPrefix) this.gateways.follow({ hasClusterCa, hasEnvironmentProxy: (given.proxy ?? null) === null });
@@ -1215,7 +1234,9 @@ class Link {
     try {
       if (answer.status >= 300) throw refusal(fieldsOf(answer, ["code"]), request.NotFound);
     } catch (error) {
-      throw marked(error, STATUS, answer.status);
+      const isLeaderless = answer.headers["skep-leader"] === "none";
+      if (isLeaderless) this.gateways.noteNoLeader(gateway);
+      throw marked(marked(error, STATUS, answer.status), LEADERLESS, isLeaderless);
     }
     return request.needs ? { ...answer, fields: fieldsOf(answer, request.needs) } : answer;
   }
@@ -1252,7 +1273,8 @@ class Link {
   #renewToken(refused) {
     try {
       const fresh = settings(this.#given);
-      if (bare(fresh.url) === bare(this.url)) this.#token = fresh.token;
+      const hasMoved = fresh.ca === this.#ca && this.gateways.isOfCluster(fresh.url); // A login after the loss of a gateway has the URL of another one.
+      if (hasMoved || bare(fresh.url) === bare(this.url)) this.#token = fresh.token;
     } catch (error) {
       if (!(error instanceof Invalid)) throw error;
     }
@@ -1269,7 +1291,7 @@ class Link {
   // Sends the request, and again while that is safe and may help.
   async send(given) {
     const request = { until: Infinity, grace: GRACE_MS, repeatable: true, ...given };
-    let doubted = false, renewed = false, failedAt;
+    let doubted = false, renewed = false, moves = 0, failedAt;
     for (let pause = 20; ; pause = Math.min(2 * pause, 2000)) {
       const token = this.#token;
       let ms = pause * (0.5 + Math.random() / 2);
@@ -1284,6 +1306,12 @@ class Link {
         }
         doubted ||= error instanceof Unknown;
         const at = now();
+        const mayMove = moves < Math.min(MOVES_MAX, this.gateways.order.length - 1);
+        if (error[LEADERLESS] && mayMove && at < request.until) { // Nothing was done.
+          moves++;
+          request.delayed = true;
+          continue;
+        }
         failedAt ??= at;
         const left = Math.min(request.until, failedAt + this.#retryMs(request, error, doubted)) - at;
         ms = Math.min(left, error.retryAfter ?? ms);

@@ -206,8 +206,20 @@ void exchange_json(struct exchange *x, const struct http_header *headers, size_t
                                            .body = json_out_bytes(&x->json)});
 }
 
+/* UNAVAILABLE has other causes too. With this header, a client tries another gateway. */
+static void missing_leader_tell(struct exchange *x)
+{
+    const struct upstream *u = x->front->upstream;
+    if (upstream_obstacle(u) != NULL || !upstream_has_leader(u)) {
+        x->http->extra = (struct http_header){"skep-leader", "none"};
+    }
+}
+
 void exchange_problem(struct exchange *x, const struct problem *p)
 {
+    if (p->verdict.code == STATUS_UNAVAILABLE) {
+        missing_leader_tell(x);
+    }
     problem_respond(x->http, p);
     exchange_free(x);
 }

@@ -65,7 +65,7 @@ class Stranger(http.server.ThreadingHTTPServer):
         self.visits.append(received)
 
 
-class TwoGateways(ClusterCase):
+class GatewaysCase(ClusterCase):
     SCHEDULERS, AGENTS = 1, 1
 
     @classmethod
@@ -109,6 +109,8 @@ class TwoGateways(ClusterCase):
         name = hashlib.sha256(env["SKEP_URL"].encode()).hexdigest()[:16]
         return pathlib.Path(env["HOME"], ".config/skep/gateways", f"{name}.json")
 
+
+class TwoGateways(GatewaysCase):
     def test_waits_and_later_commands_go_on_when_the_first_gateway_is_silent(self):
         environments = {client: self.environment() for client in PROGRAMS}
         self.assert_all_call(environments)

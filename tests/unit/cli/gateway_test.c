@@ -143,6 +143,19 @@ static void only_a_complete_list_removes_gateways(void **state)
     order_is(&k, "a.test:443 b:1 g:7");
 }
 
+static void a_gateway_that_does_not_serve_goes_last(void **state)
+{
+    static struct known_gateways k;
+    (void)state;
+    known_gateways_load(&k, &(struct https_target){.url = "https://a:1", .ca = ""});
+    known_gateways_learn(&k, "b:2 c:3");
+    known_gateways_demote(&k, &(struct https_route){.address = ""});
+    order_is(&k, "b:2 c:3 a:1");
+    known_gateways_demote(&k, &(struct https_route){.address = "c:3"});
+    known_gateways_demote(&k, &(struct https_route){.address = "unknown:4"});
+    order_is(&k, "b:2 a:1 c:3");
+}
+
 static void a_saved_preference_expires(void **state)
 {
     static const char text[] = "{\"url\": \"https://a:1\", \"gateways\": \"b:2\", "
@@ -205,6 +218,7 @@ int main(void)
         cmocka_unit_test(pasted_settings_lose_their_white_space),
         cmocka_unit_test(a_wrong_setting_is_named_and_never_quoted),
         cmocka_unit_test(only_a_complete_list_removes_gateways),
+        cmocka_unit_test(a_gateway_that_does_not_serve_goes_last),
         cmocka_unit_test(a_saved_preference_expires),
         cmocka_unit_test(a_slow_url_gets_a_longer_second_try),
         cmocka_unit_test(the_list_of_gateways_has_a_limit),

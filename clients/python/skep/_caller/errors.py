@@ -25,6 +25,7 @@ class Error(Exception):
     retry_after: float | None = None  # seconds
     _status = 0  # of the HTTP response
     _unsent = False  # No connection was made.
+    _leaderless = False  # The gateway has no leader, and did nothing.
     _doubted = False  # An earlier try of the request may have had its effect.
     _refused_at_once = False  # The cluster refused the first try, so the request had no effect.
     _expired = False  # The caller's timeout passed without a response.

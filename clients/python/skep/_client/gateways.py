@@ -103,6 +103,12 @@ class Gateways:
     def connect_s(self) -> float:
         return self._short_s if self.has_several else CONNECT_S
 
+    def is_of_cluster(self, url: str) -> bool:
+        """Whether a known gateway has the URL. Only the cluster's CA can prove that it is ours."""
+        urls = [f"https://{each.address}" for each in self.order]
+        url = url.rstrip("/")
+        return self._has_cluster_ca and (url in urls or f"{url}:443" in urls)
+
     def learn(self, header: str) -> None:
         if not self.is_following or header in ("", self._header):
             return
@@ -118,12 +124,15 @@ class Gateways:
         gateway.note_answer()
         self._short_s = min(CONNECT_S, max(SHORT_CONNECT_S, 2 * seconds))
         self._put_first(gateway)
-        if gateway is not self._preferred:
-            self._preferred, self._preferred_until = gateway, time.time() + PREFERENCE_S
-            self._save()
+        self._prefer(gateway)
 
     def note_failure(self, gateway: Gateway) -> None:
         self.order = sorted(self.order, key=lambda each: each is gateway)
+
+    def note_no_leader(self, gateway: Gateway) -> None:
+        """Only this gateway may be cut off from the leader, so later processes avoid it too."""
+        self.note_failure(gateway)
+        self._prefer(self.order[0])
 
     def note_slowness(self) -> None:
         """No gateway has answered in time, which may be the fault of the client's network."""
@@ -142,6 +151,11 @@ class Gateways:
             return {}
         self._take(str(saved.get("gateways")).split(), keeps_others=True)
         return saved
+
+    def _prefer(self, gateway: Gateway) -> None:
+        if gateway is not self._preferred:
+            self._preferred, self._preferred_until = gateway, time.time() + PREFERENCE_S
+            self._save()
 
     def _put_first(self, gateway: Gateway) -> None:
         self.order = sorted(self.order, key=lambda each: each is not gateway)

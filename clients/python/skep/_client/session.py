@@ -29,6 +29,8 @@ OPTIONAL_PROXY_S = 2.0  # for a tunnel to loopback, before a direct connection i
 RECONNECT_S = 10.0  # for a server that restarts, where `patience` does not apply
 # the same for a server that was reached before: it gives running calls 20 s before it restarts
 RESTART_S = 30.0
+# Further gateways that a request tries when one has no leader. Two addresses may be of one gateway.
+MOVES_MAX = 2
 PAUSE_S, PAUSE_S_MAX = 0.02, 2.0  # between the tries of a request; it doubles
 
 
@@ -294,6 +296,9 @@ class Session:
                 raise refusal_of(answer.fields("code"), request.not_found)
         except Error as error:
             error._status = answer.status
+            if answer.headers.get("skep-leader") == "none":
+                error._leaderless = True
+                self._gateways.note_no_leader(gateway)
             raise
         if request.needs:
             answer.json = answer.fields(*request.needs)
@@ -339,7 +344,9 @@ class Session:
         """Reads the token again from its source. Returns whether there is another token to try."""
         with contextlib.suppress(Invalid):
             fresh = find_settings(self._given)
-            if fresh.url.rstrip("/") == self.url.rstrip("/"):
+            # A login after the loss of a gateway has the URL of another one.
+            has_moved = fresh.ca == self._settings.ca and self._gateways.is_of_cluster(fresh.url)
+            if has_moved or fresh.url.rstrip("/") == self.url.rstrip("/"):
                 self._settings = self._settings._replace(token=fresh.token)
         return self._settings.token != refused
 
@@ -358,6 +365,7 @@ class Session:
         """Sends the request, and again while that is safe and may help."""
         doubt = False  # An answer was lost, so the request may have had its effect.
         has_renewed = False
+        moves = 0
         pause = PAUSE_S
         failed_at: float | None = None
         while True:
@@ -377,6 +385,11 @@ class Session:
                     error._refused_at_once = True
                     raise
                 now = time.monotonic()
+                may_move = moves < min(MOVES_MAX, len(self._gateways.order) - 1)
+                if error._leaderless and may_move and now < request.until:  # Nothing was done.
+                    moves += 1
+                    request.delayed = True
+                    continue
                 failed_at = failed_at or now
                 left = min(request.until, failed_at + self._retry_s(request, error, doubt)) - now
                 seconds = min(left, error.retry_after or seconds)
