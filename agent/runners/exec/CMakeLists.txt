@@ -1,13 +1,13 @@
 # The library of ignore.c needs others, which a static program cannot link.
+find_library(NETTLE_ARCHIVE libnettle.a REQUIRED)
 skep_library(agent_runners_steps
   SOURCES
-    blake2b.c
     command_setup.c
     copier.c
     copy_digest.c
     copy_target.c
     ../../../common/function/ignore.c
-  LINK agent_runners_channel skep_rootfs skep_runner_protocol skep_common)
+  LINK agent_runners_channel skep_rootfs skep_runner_protocol skep_common ${NETTLE_ARCHIVE})
 
 add_executable(skep-exec-runner
   deployer.c

@@ -33,8 +33,8 @@ struct copier {
     const struct exec_message *m;
     struct errmsg *msg;
     struct copy_target target;
-    struct blake2b *hash; /* if it is set, it gets the files instead of the target */
-    int from;             /* the root of the sources */
+    struct sha256_ctx *hash; /* if it is set, it gets the files instead of the target */
+    int from;                /* the root of the sources */
     struct ignore excludes;
     struct arena arena;
     struct names matches;
@@ -341,6 +341,11 @@ static struct status sources_copy(struct copier *c)
                   by_text);
         }
     }
+    if (c->hash != NULL) {
+        /* A second match makes the destination a directory, even if that match is excluded. */
+        const uint8_t is_single = c->matches.count == 1;
+        sha256_update(c->hash, sizeof is_single, &is_single);
+    }
     for (size_t i = 0; i < c->matches.count; i++) {
         TRY(match_copy(c, c->matches.items[i]));
     }
@@ -377,8 +382,8 @@ static struct status copier_end(struct copier *c, struct status s)
 
 struct status copier_digest(const struct exec_message *m, int output, struct errmsg *msg)
 {
-    struct blake2b hash;
-    blake2b_init(&hash);
+    struct sha256_ctx hash;
+    sha256_init(&hash);
     struct copier c = {.m = m, .msg = msg, .hash = &hash};
     TRY(copier_end(&c, sources_copy(&c)));
     return done(&c, copy_digest_write(&hash, output), "write", "the digest");

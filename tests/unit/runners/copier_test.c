@@ -7,12 +7,11 @@
 
 #include <cmocka.h>
 
-#include "agent/runners/exec/blake2b.h"
 #include "agent/runners/exec/command_setup.h"
 #include "agent/runners/exec/copier.h"
+#include "agent/runners/exec/copy_digest.h"
 #include "common/cleanup.h"
 #include "common/file.h"
-#include "common/hex.h"
 #include "common/runner/copy_stream.h"
 #include "common/runner/step_sandbox.h"
 
@@ -195,21 +194,26 @@ static void a_command_has_its_lists_within_those_of_the_runner(void **state)
 }
 
 struct sources_digest {
-    char text[2 * BLAKE2B_BYTES + 1];
+    char text[2 * SHA256_DIGEST_SIZE + 1];
 };
 
-static struct sources_digest digest_after(const char *script)
+static struct sources_digest digest_of_sources(const char *script, struct exec_words sources)
 {
     struct sources_digest d = {""};
     char command[256];
     (void)snprintf(command, sizeof command, "cd ../from; %s", script);
     expect(command, "");
     const struct exec_message m = {
-        .from = "from", .path = "", .arg = WORDS("app", "bin/u*"), .exclude = WORDS("*.log")};
+        .from = "from", .path = "", .arg = sources, .exclude = WORDS("*.log")};
     AUTO_CLOSE int output = file_in_memory("digest", bytes_of("", 0));
     assert_true(status_is_ok(copier_digest(&m, output, NULL)));
-    assert_int_equal(file_read_at(output, d.text, sizeof d.text, 0), 2 * BLAKE2B_BYTES);
+    assert_int_equal(file_read_at(output, d.text, sizeof d.text, 0), 2 * SHA256_DIGEST_SIZE);
     return d;
+}
+
+static struct sources_digest digest_after(const char *script)
+{
+    return digest_of_sources(script, WORDS("app", "bin/u*"));
 }
 
 static void a_digest_changes_with_each_selected_file(void **state)
@@ -239,24 +243,12 @@ static void a_digest_ignores_times_inodes_and_other_files(void **state)
     assert_string_equal(digest_after("mv app old; cp -a old app").text, first.text);
 }
 
-static void blake2b_agrees_with_coreutils_around_the_ends_of_blocks(void **state)
+static void a_digest_tells_one_match_from_several(void **state)
 {
     (void)state;
-    static const size_t sizes[] = {0, 1, 127, 128, 129, 256, 1000};
-    for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
-        struct blake2b hash;
-        blake2b_init(&hash);
-        for (size_t left = sizes[i]; left > 0; left -= left < 7 ? left : 7) {
-            blake2b_add(&hash, "abcdef\n", left < 7 ? left : 7);
-        }
-        uint8_t digest[BLAKE2B_BYTES];
-        char text[2 * BLAKE2B_BYTES + 1], command[128];
-        blake2b_finish(&hash, digest);
-        hex_format(bytes_of(digest, sizeof digest), text);
-        (void)snprintf(command, sizeof command,
-                       "yes abcdef 2>&- | head -c %zu | b2sum -l 256 | cut -c -64", sizes[i]);
-        expect(command, text);
-    }
+    const struct sources_digest single = digest_of_sources("mkdir o; touch o/a", WORDS("o/*"));
+    const struct sources_digest several = digest_of_sources("touch o/a.log", WORDS("o/*"));
+    assert_string_not_equal(several.text, single.text);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, top_make, top_remove)
@@ -272,7 +264,7 @@ int main(void)
         TEST(a_failure_names_its_path),
         TEST(a_digest_changes_with_each_selected_file),
         TEST(a_digest_ignores_times_inodes_and_other_files),
-        TEST(blake2b_agrees_with_coreutils_around_the_ends_of_blocks),
+        TEST(a_digest_tells_one_match_from_several),
         TEST(a_command_has_its_lists_within_those_of_the_runner),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
