@@ -421,7 +421,8 @@ static void function_fit(const struct run *r, struct deployment *d)
     }
 }
 
-static int run_once(const struct run *r)
+/* scope: gets the files that the run has read, if that is known. May be NULL. */
+static int run_once(const struct run *r, struct source_scope *scope)
 {
     struct deployment d;
     int code = CLI_DONE;
@@ -444,7 +445,30 @@ static int run_once(const struct run *r)
             code = r->serving != NULL ? deploy_and_serve(r, &d) : deploy_and_call(r, &d);
         }
     }
+    if (scope != NULL) {
+        source_scope_take(scope, &d);
+    }
     deployment_close(&d);
+    return code;
+}
+
+struct watched {
+    struct source_scope scope; /* of the last run */
+    uint64_t ran;              /* the stamp after that run */
+    bool is_outdated;          /* A file changed during that run. */
+};
+
+/* Stamps of different scopes cannot be compared, so the old scope shows edits during the run. */
+static int run_watched(const struct run *r, struct watched *w)
+{
+    const char *payload = r->cli->options.file;
+    const uint64_t before = source_stamp(r->folder, &w->scope, payload);
+    struct source_scope next = {0};
+    const int code = run_once(r, &next);
+    w->ran = source_stamp(r->folder, &next, payload);
+    w->is_outdated = source_stamp(r->folder, &w->scope, payload) != before;
+    source_scope_close(&w->scope);
+    w->scope = next;
     return code;
 }
 
@@ -453,31 +477,30 @@ static int run_once(const struct run *r)
 static int watch(const struct run *r)
 {
     struct errmsg msg = {.text = ""};
-    uint64_t ran = source_stamp(r->folder, r->cli->options.file), before = ran;
-    int code = run_once(r);
-    for (;;) {
-        if (builder_hold_interrupted()) { /* A build step has caught the signal. */
-            return code;
-        }
+    struct watched w = {0};
+    int code = run_watched(r, &w);
+    uint64_t before = 0;
+    while (!builder_hold_interrupted()) { /* A build step may have caught the signal. */
         uint64_t since_ms = now_ms();
-        uint64_t found = source_stamp(r->folder, r->cli->options.file);
+        uint64_t found = source_stamp(r->folder, &w.scope, r->cli->options.file);
         uint64_t took_ms = (now_ms() - since_ms) * LOOK_SHARE;
-        if (found == before && found != ran) {
-            ran = found;
-            code = run_once(r);
+        if (found == before && (found != w.ran || w.is_outdated)) {
+            code = run_watched(r, &w);
         }
         before = found;
         if (!status_is_ok(run_cluster_touch(&r->cluster, &msg)) ||
             (r->serving != NULL && !serving_look(r->serving, &code))) {
-            return code;
+            break;
         }
         run_cluster_pause(took_ms > LOOK_MS ? took_ms : LOOK_MS);
     }
+    source_scope_close(&w.scope);
+    return code;
 }
 
 static int serve(const struct run *r)
 {
-    int code = run_once(r);
+    int code = run_once(r, NULL);
     while (code == CLI_DONE && serving_look(r->serving, &code)) {
         run_cluster_pause(LOOK_MS);
     }
@@ -515,7 +538,7 @@ int verb_run_folder(struct cli *cli)
     if (!status_is_ok(s)) {
         return cli_fail(s, msg.text);
     }
-    int code = cli->options.watch != 0 ? watch(&r) : port != NULL ? serve(&r) : run_once(&r);
+    int code = cli->options.watch != 0 ? watch(&r) : port != NULL ? serve(&r) : run_once(&r, NULL);
     run_preview_close(&serving.preview);
     serving_release(&serving);
     run_cluster_close(&r.cluster);

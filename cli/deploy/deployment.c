@@ -225,6 +225,11 @@ static enum code_kind code_kind_of(const struct deployment *d, const struct func
     return needs_modules ? CODE_WITH_MODULES : CODE_USUAL;
 }
 
+bool deployment_packs_modules(const struct deployment *d)
+{
+    return d->codes[CODE_WITH_MODULES].files.count > 0;
+}
+
 static bool excludes_all(const void *data, const char *path, mode_t mode)
 {
     (void)data;

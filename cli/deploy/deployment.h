@@ -116,6 +116,8 @@ bool deployment_open(struct deployment *d, struct cli *cli, const char *folder,
 NODISCARD struct status deployment_pack(struct deployment *d, struct errmsg *msg);
 /* Whether a function of the manifest has that file as its handler or program. */
 bool deployment_runs(const struct deployment *d, const struct package_entry *e);
+/* Whether the code of a function has the node_modules that `omitted` names. */
+bool deployment_packs_modules(const struct deployment *d);
 /* Gives the selected function its code. */
 void deployment_code_choose(struct deployment *d);
 /* Leaves the node_modules of a directory, given by `size` bytes, out of the next deployment_pack.

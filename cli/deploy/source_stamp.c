@@ -1,8 +1,10 @@
 #include "cli/deploy/source_stamp.h"
 
+#include "cli/deploy/build_context.h"
 #include "common/function/package_list.h"
 #include "common/hash.h"
 #include "common/manifest/load.h"
+#include "common/mem.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -32,15 +34,66 @@ static bool is_same_file(const struct package_entry *e, const struct stat *st)
     return st->st_dev == e->device && st->st_ino == e->inode;
 }
 
-uint64_t source_stamp(const char *folder, const char *payload_file)
+/* The steps' paths and the files of their plan; NULL: any path. */
+static json_t *reads_join(const struct deployment *d)
+{
+    json_t *reads = d->context_reads != NULL ? build_context_first_reads(d) : NULL;
+    if (reads != NULL) {
+        (void)mem_must(json_array_extend(reads, d->context_reads) == 0 ? reads : NULL);
+    }
+    return reads;
+}
+
+void source_scope_take(struct source_scope *out, struct deployment *d)
+{
+    out->chosen = (struct deployment){.folder = d->folder,
+                                      .functions = d->functions,
+                                      .functions_count = d->functions_count,
+                                      .context_reads = reads_join(d),
+                                      .arena = d->arena};
+    d->arena = (struct arena){0};
+    if (!deployment_packs_modules(d)) {
+        out->chosen.omitted = d->omitted;
+        d->omitted = (struct buffer){0};
+    }
+}
+
+void source_scope_close(struct source_scope *scope)
+{
+    json_decref(scope->chosen.context_reads);
+    buffer_close(&scope->chosen.omitted);
+    arena_close(&scope->chosen.arena);
+    *scope = (struct source_scope){0};
+}
+
+static bool is_socket_or_modules(const void *data, const char *path, mode_t mode)
+{
+    (void)data;
+    return S_ISSOCK(mode) || strcmp(basename(path), "node_modules") == 0;
+}
+
+static struct status scope_list(const char *folder, const struct source_scope *scope,
+                                struct package_list *out, struct errmsg *msg)
+{
+    const struct deployment *d = &scope->chosen;
+    struct package_omissions without = {.any_links = true};
+    if (d->functions_count == 0) {
+        without.excludes = is_socket_or_modules;
+        return package_list_open(out, folder, &without, msg);
+    }
+    without.rules = bytes_of(d->omitted.data, d->omitted.size);
+    return build_context_list_all(d, without, out, msg);
+}
+
+uint64_t source_stamp(const char *folder, const struct source_scope *scope,
+                      const char *payload_file)
 {
     char manifest[PATH_MAX];
     (void)snprintf(manifest, sizeof manifest, "%s/" MANIFEST_FILE, folder);
     uint64_t hash = file_hash(file_hash(HASH_FNV1A, manifest), payload_file);
     struct package_list list;
     struct errmsg msg = {.text = ""};
-    const struct package_omissions any = {.any_links = true};
-    if (!status_is_ok(package_list_open(&list, folder, &any, &msg))) {
+    if (!status_is_ok(scope_list(folder, scope, &list, &msg))) {
         return hash_fnv1a(hash, msg.text, strlen(msg.text)); /* The run reports it, once. */
     }
     struct stat output = {0}, errors = {0};

@@ -210,6 +210,7 @@ static void a_deploy_says_that_a_rate_limits_no_web_request(void **state)
 static void watch_sees_uploaded_files_the_manifest_and_the_payload(void **state)
 {
     struct folder f;
+    const struct source_scope unknown = {0};
     char payload[PATH_BYTES], log[PATH_BYTES];
     (void)state;
     folder_open(&f);
@@ -217,23 +218,23 @@ static void watch_sees_uploaded_files_the_manifest_and_the_payload(void **state)
     text_put(&f, ".skepignore", "*.json\nskep.yaml\n");
     (void)folder_path(&f, "in.json", payload);
     static const char *const seen[] = {"lib/a.py", "skep.yaml", "in.json", "log"};
-    uint64_t stamp = source_stamp(f.path, payload);
+    uint64_t stamp = source_stamp(f.path, &unknown, payload);
     for (size_t i = 0; i < 2 * (sizeof seen / sizeof seen[0]); i++) {
         uint64_t before = stamp;
         text_put(&f, seen[i / 2], i % 2 == 0 ? "a" : "longer");
-        stamp = source_stamp(f.path, payload);
+        stamp = source_stamp(f.path, &unknown, payload);
         assert_int_not_equal(stamp, before);
     }
     folder_put(&f, ".git");
     folder_put(&f, "lib/__pycache__");
     text_put(&f, "lib/out.json", "x");
-    assert_int_equal(source_stamp(f.path, payload), stamp);
+    assert_int_equal(source_stamp(f.path, &unknown, payload), stamp);
 
     int saved = fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, 0);
     int own = open(folder_path(&f, "log", log), O_WRONLY | O_APPEND | O_CLOEXEC);
     assert_int_equal(dup2(own, STDOUT_FILENO), STDOUT_FILENO);
-    stamp = source_stamp(f.path, payload);
-    bool same = write(own, "result", 6) == 6 && source_stamp(f.path, payload) == stamp;
+    stamp = source_stamp(f.path, &unknown, payload);
+    bool same = write(own, "result", 6) == 6 && source_stamp(f.path, &unknown, payload) == stamp;
     assert_int_equal(dup2(saved, STDOUT_FILENO), STDOUT_FILENO);
     assert_true(same);
     (void)close(own);
@@ -241,10 +242,48 @@ static void watch_sees_uploaded_files_the_manifest_and_the_payload(void **state)
     folder_close(&f);
 }
 
+static void watch_sees_only_what_a_dockerfile_reads(void **state)
+{
+    (void)state;
+    struct folder f;
+    folder_open(&f);
+    folder_put(&f, "src");
+    folder_put(&f, "src/node_modules");
+    folder_put(&f, "unread");
+    text_put(&f, "skep.yaml", "name: f\nimage: ./Dockerfile\nweb: {}\n");
+    text_put(&f, "Dockerfile", "FROM scratch\nCOPY src /\n");
+    text_put(&f, ".dockerignore", "**/node_modules\n");
+    struct cli cli = {0};
+    struct deployment d;
+    int code;
+    assert_true(deployment_open(&d, &cli, f.path, (struct deployment_choice){0}, &code));
+    d.context_reads = json_pack("[s]", "src");
+    struct source_scope scope;
+    source_scope_take(&scope, &d);
+    deployment_close(&d);
+
+    uint64_t stamp = source_stamp(f.path, &scope, NULL);
+    char path[PATH_BYTES];
+    assert_int_equal(mknod(folder_path(&f, "src/socket", path), S_IFSOCK | 0600, 0), 0);
+    text_put(&f, "src/node_modules/a.js", "x");
+    text_put(&f, "unread/a.js", "x");
+    assert_int_equal(source_stamp(f.path, &scope, NULL), stamp);
+    static const char *const seen[] = {"src/a.js", "Dockerfile", ".dockerignore"};
+    for (size_t i = 0; i < sizeof seen / sizeof seen[0]; i++) {
+        const uint64_t before = stamp;
+        text_put(&f, seen[i], "edited");
+        stamp = source_stamp(f.path, &scope, NULL);
+        assert_int_not_equal(stamp, before);
+    }
+    source_scope_close(&scope);
+    folder_close(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(additions_to_a_secret_are_named),
+        cmocka_unit_test(watch_sees_only_what_a_dockerfile_reads),
         cmocka_unit_test(each_takes_one_payload_per_line_or_says_why_not),
         cmocka_unit_test(a_deploy_under_gvisor_names_the_volumes_without_locks),
         cmocka_unit_test(a_deploy_names_secret_files_until_a_rule_decides),
