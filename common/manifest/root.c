@@ -32,7 +32,7 @@ bool spec_root_wants_writable(const struct function_spec *spec)
 
 bool spec_runs_image_as_built(const struct function_spec *spec)
 {
-    if (!has_root_or_default(spec) || !is_set(spec->image)) {
+    if (!has_root_or_default(spec) || !is_set(spec->image) || !is_set(spec->runtime)) {
         return false;
     }
     const bool is_job = strcmp(spec->runtime, "command") == 0 && spec->command_count == 0;

@@ -19,7 +19,7 @@ bool spec_is_public(const struct function_spec *spec)
 
 bool spec_is_server(const struct function_spec *spec)
 {
-    return spec->web && strcmp(spec->runtime, "server") == 0;
+    return spec->web && spec->runtime != NULL && strcmp(spec->runtime, "server") == 0;
 }
 
 bool spec_runs_entrypoint(const struct function_spec *spec)

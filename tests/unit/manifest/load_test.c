@@ -4,6 +4,7 @@
 #include "common/manifest/check.h"
 #include "common/manifest/keys.h"
 #include "common/manifest/load.h"
+#include "common/manifest/root.h"
 #include "common/manifest/sizes.h"
 #include "common/manifest/web.h"
 #include "common/mem.h"
@@ -315,6 +316,19 @@ static void an_image_without_a_program_is_a_job(void **state)
     assert_string_equal(parsed("name: f\nbuild: {steps: [{entrypoint: [date]}]}\n").runtime,
                         "command");
     arena_close(&arena);
+}
+
+/* The leader describes functions by a few keys, as in the query for offers. */
+static void a_spec_without_a_runtime_runs_no_entry_point(void **state)
+{
+    (void)state;
+    const struct function_spec specs[] = {
+        {.isolation = "gvisor"}, {.web = true}, {.image = "report", .sizes_omitted = SIZE_ROOT}};
+    for (size_t i = 0; i < sizeof specs / sizeof specs[0]; i++) {
+        assert_false(spec_runs_entrypoint(&specs[i]));
+        assert_false(spec_runs_image_as_built(&specs[i]));
+        assert_false(spec_root_wants_writable(&specs[i]));
+    }
 }
 
 static void a_context_has_one_spelling(void **state)
@@ -871,6 +885,7 @@ int main(void)
         cmocka_unit_test(a_server_has_commands_for_its_snapshot),
         cmocka_unit_test(a_server_is_a_web_function),
         cmocka_unit_test(an_image_without_a_program_is_a_job),
+        cmocka_unit_test(a_spec_without_a_runtime_runs_no_entry_point),
         cmocka_unit_test(a_context_has_one_spelling),
         cmocka_unit_test(bounds_themselves_are_allowed),
         cmocka_unit_test(isolation_is_cell_or_gvisor),
