@@ -164,6 +164,27 @@ static void disks_grow_only_once_all_nodes_can_ask_for_more(void **state)
     assert_false(builder_sizes_choose(w->core, w->now, &builder).grows);
 }
 
+static void a_step_grows_with_its_node_but_not_under_a_quota(void **state)
+{
+    struct world *w = held(state, BUILDER_BUILD);
+    const struct function_spec builder = {.name = STEP, .builder = BUILDER_STEP};
+    struct node *n = node_find(w->core, "n1");
+    n->writable_root = true;
+    n->cpu_millis = 64000;
+    n->memory_bytes = UINT64_C(2) << 30;
+    assert_int_equal(builder_sizes_choose(w->core, w->now, &builder).step_cpus, 2);
+    n->memory_bytes = UINT64_C(256) << 30;
+    assert_int_equal(builder_sizes_choose(w->core, w->now, &builder).step_cpus, 64);
+    const struct command quota = {
+        .type = COMMAND_SETTING,
+        .by = "",
+        .command_setting = {.key = "namespace.default.memory", .value = "2Gi"}};
+    assert_int_equal(world_apply(w, &quota).code, STATUS_OK);
+    const struct builder_sizes sizes = builder_sizes_choose(w->core, w->now, &builder);
+    assert_int_equal(sizes.step_cpus, 0);
+    assert_int_equal(sizes.memory_limit_bytes, 512 << 20);
+}
+
 static void steps_are_refused_where_no_node_has_a_writable_root(void **state)
 {
     struct world *w = held(state, BUILDER_BUILD);
@@ -219,6 +240,7 @@ int main(void)
         TEST(the_waiting_step_of_a_killed_deploy_ends),
         TEST(builders_accept_only_holds),
         TEST(an_installer_acts_for_nobody),
+        TEST(a_step_grows_with_its_node_but_not_under_a_quota),
         TEST(disks_grow_only_once_all_nodes_can_ask_for_more),
         TEST(a_builder_sends_only_what_a_deploy_in_its_namespace_needs),
     };
