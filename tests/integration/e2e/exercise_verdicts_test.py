@@ -4,12 +4,16 @@ Each also runs with an independent client, whose figures must be those of the re
 """
 
 import glob
+import http.client
 import json
 import os
+import ssl
 import tempfile
 import threading
 import time
 import urllib.parse
+from contextlib import closing
+from functools import partial
 from pathlib import Path
 from unittest import mock
 
@@ -95,10 +99,11 @@ class Shipped(ClusterCase):
             print(f"{got} instead of {wanted}:\n{self.said}", flush=True)
         self.fail(f"none of {TRIES} tries gave {wanted}")
 
-    def expect_a_test_for_each_exercise(self):
+    def expect_a_test_for_each_exercise(self, with_gateways):
+        """`with_gateways` is the class that makes the same claim on a cluster with two gateways."""
         for path in SHIPPED.glob("*.yaml"):
             test = "test_" + path.stem.replace("-", "_")
-            self.assertEqual(hasattr(self, test) or hasattr(Gateways, test), "\nsteps:" in path.read_text(), path.stem)
+            self.assertEqual(hasattr(self, test) or hasattr(with_gateways, test), "\nsteps:" in path.read_text(), path.stem)
 
     def verdicts(self, report, kind):
         return {s["name"]: s["verdict"] for s in report.get("workload", []) if s["kind"] == kind}
@@ -226,22 +231,22 @@ class Verdicts(Shipped):
         self.insist(attempt)
 
     def test_each_shipped_exercise_with_a_fault_has_a_test(self):
-        self.expect_a_test_for_each_exercise()
+        self.expect_a_test_for_each_exercise(GatewayVerdicts)
 
 
 class OwnClient(threading.Thread):
-    """Makes one call after another through the gateway, and keeps its own figures."""
+    """Makes one request after another through the gateway, and keeps its own figures."""
 
-    def __init__(self, function):
+    def __init__(self, request, errors=skep.Error):
         super().__init__(daemon=True)
-        self.function, self.ends = function, threading.Event()
+        self.request, self.errors, self.ends = request, errors, threading.Event()
         self.failures, self.longest_gap, self.last_success = 0, 0.0, None
 
     def run(self):
         while not self.ends.wait(0.05):
             try:
-                self.function.call(1)
-            except skep.Error:
+                self.request()
+            except self.errors:
                 self.failures += 1
                 continue
             now = time.monotonic()
@@ -257,6 +262,9 @@ class OwnClient(threading.Thread):
         self.ends.set()
         self.join(RUN_SECONDS)
 
+    def has_recovery_of(self, row):
+        return abs(row["recovery_us"] / 1e6 - self.longest_gap) <= 1
+
 
 class Figures(Shipped):
     """The report's failures and recovery time are those of the function's only client."""
@@ -264,7 +272,7 @@ class Figures(Shipped):
     def run_with_client(self, name, *options):
         self.deploy("steady", STURDY, "n2")
         web = json.loads(Path(self.cluster.contexts).with_name("web.json").read_text())
-        with skep.Client(**web) as connection, OwnClient(connection.function("steady")) as client:
+        with skep.Client(**web) as connection, OwnClient(partial(connection.function("steady").call, 1)) as client:
             report = self.exercise(name, *options)
         row = next((s for s in report.get("workload", []) if (s["kind"], s["name"]) == ("function", "steady")), None)
         print(f"{name}: the client: {client.failures} failed, longest gap {client.longest_gap:.2f} s; the report: {row}", flush=True)
@@ -273,7 +281,7 @@ class Figures(Shipped):
     def agree(self, name, *options, failures_min=0):
         def attempt():
             client, row = self.run_with_client(name, *options)
-            got = row and (row["failed"], abs(row["recovery_us"] / 1e6 - client.longest_gap) <= 1)
+            got = row and (row["failed"], client.has_recovery_of(row))
             return got, (max(client.failures, failures_min), True)
 
         self.insist(attempt)
@@ -314,11 +322,11 @@ class Figures(Shipped):
         self.insist(attempt)
 
     def test_each_shipped_exercise_with_a_fault_has_a_test(self):
-        self.expect_a_test_for_each_exercise()
+        self.expect_a_test_for_each_exercise(GatewayFigures)
 
 
-class Gateways(Shipped):
-    """The hosts s1 and s2 each have a scheduler, an agent and a gateway. `frail` is used by a URL that names only the first gateway."""
+class WithGateways(Shipped):
+    """The hosts s1 and s2 each have a scheduler, an agent and a gateway."""
 
     @classmethod
     def prepare(cls):
@@ -328,6 +336,10 @@ class Gateways(Shipped):
 
     def skep(self, *args):
         return self.gateways.skep(*args, timeout=RUN_SECONDS)
+
+
+class GatewayVerdicts(WithGateways):
+    """`frail` is used by a URL that names only the first gateway."""
 
     def request(self, function, host):
         """Returns a command that requests the function at that host."""
@@ -380,3 +392,51 @@ class Gateways(Shipped):
         with self.gateways.one_name(), mock.patch.object(c, "environ", c.context("first", f"{c.data}/user", ["s1"])):
             c.transfer("s1")
             self.insist(attempt)
+
+
+class GatewayFigures(WithGateways):
+    """As in Figures, the function's only client has the report's failures and recovery time. It uses the gateway that stays.
+
+    A browser and a second client begin at the lost gateway. They send other requests than the run does, so only the presence of failures can
+    agree. Python leaves a silent gateway sooner than skep does, so its recovery time may be shorter.
+    """
+
+    def connect(self, gateway):
+        token = json.loads(Path(self.cluster.contexts).with_name("web.json").read_text())["token"]
+        return skep.Client(url=f"https://{ADDRESSES[gateway]}:{self.gateways.port}", token=token, ca=self.gateways.ca, proxy=False)
+
+    def browse(self):
+        tls = ssl.create_default_context(cafile=self.gateways.ca)
+        with closing(http.client.HTTPSConnection(ADDRESSES["w1"], self.gateways.port, timeout=0.5, context=tls)) as connection:
+            connection.request("GET", "/healthz")
+            connection.getresponse().read()
+
+    def agree(self, name, *options):
+        def attempt():
+            self.deploy("steady", STURDY, "n1")
+            self.deploy("other", STURDY, "n3")
+            # A client would otherwise begin at the gateway that served the previous try.
+            with (mock.patch.dict(os.environ, SKEP_CONTEXTS=f"{tempfile.mkdtemp(dir=self.out)}/contexts"),
+                  self.connect("w2") as staying, OwnClient(partial(staying.function("steady").call, 1)) as caller,
+                  self.connect("w1") as moving, OwnClient(partial(moving.function("other").spawn, 1)) as client,
+                  OwnClient(self.browse, OSError) as browser):
+                report = self.exercise(name, "--scale", "0.2", *options)
+            rows = {s.get("for", s["name"]): s for s in report.get("workload", [])}
+            owns = {"steady": caller, "invitations and the dashboard": browser, "Skep's clients": client}
+            for key, own in owns.items():
+                print(f"{name}: {key}: the client: {own.failures} failed, longest gap {own.longest_gap:.2f} s; the report: {rows.get(key)}", flush=True)
+            if not rows.keys() >= owns.keys():
+                return list(rows), list(owns)
+            self.assertIn("A call that was under way", self.said)
+            function, url, clients = (rows[key] for key in owns)
+            return ([(function["failed"], caller.has_recovery_of(function)), (url["failed"] > 0, browser.has_recovery_of(url)),
+                     (clients["failed"] > 0, client.longest_gap - 1 <= clients["recovery_us"] / 1e6)],
+                    [(caller.failures, True), (browser.failures > 0, True), (client.failures > 0, True)])
+
+        self.insist(attempt)
+
+    def test_gateway_lost(self):
+        self.agree("gateway-lost", "--gateway", "w1")
+
+    def test_host_lost(self):
+        self.agree("host-lost", "--host", "s1")
