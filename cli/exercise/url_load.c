@@ -266,6 +266,8 @@ void url_load_finish(struct url_load *w, struct trial *t)
         samples_close(&l->samples);
         client_close(l->client);
     }
+    trial_note(t, "The figures of Skep's clients are for requests that they may repeat. A call "
+                  "that was under way at the lost gateway can wait over 30 s, and then fails.");
     if (urls_find(t, URL_OF_FUNCTION) != NULL) {
         trial_note(t, "A function's figures lack the requests that reached no gateway. The URLs "
                       "and your checks show those.");
