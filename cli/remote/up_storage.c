@@ -20,7 +20,10 @@ static const char BACKUPS_SCRIPT[] =
               "! systemctl is-active -q skep-scheduler || systemctl bind skep-scheduler \"$1\" ||\n"
               "    { echo \"restart skep-scheduler, so that it can write to $1\" >&2; exit 1; }\n";
 
-static const char FILE_READ_SCRIPT[] = "[ ! -f \"$1\" ] || base64 <\"$1\"\n";
+/* The leader names the path, so root must not read more there than the scheduler can. */
+static const char FILE_READ_SCRIPT[] = "[ ! -f \"$1\" ] ||\n"
+                                       "    setpriv --reuid skep --regid skep --init-groups "
+                                       "base64 \"$1\"\n";
 
 /* Standard input is the content in base64, or empty if no host has the file. */
 static const char FILE_WRITE_SCRIPT[] =
