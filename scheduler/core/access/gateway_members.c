@@ -96,7 +96,9 @@ void gateway_members_each(const struct core *c, struct core_time now,
         fn(data, m->key, is_connected(c, m->key) ? "ready" : lost ? "lost" : "away");
     }
     for (const struct gateway *g = c->gateways; g != NULL; g = g->next) {
-        if (!catalog_has_gateway(&c->catalog, g->name.text)) {
+        /* The earlier connection of a restarted gateway may still be open. */
+        const bool is_first = connection_find(c, g->name.text) == g;
+        if (is_first && !catalog_has_gateway(&c->catalog, g->name.text)) {
             fn(data, g->name.text, "ready");
         }
     }
