@@ -2,16 +2,18 @@
 
 #include "common/cleanup.h"
 #include "common/file.h"
+#include "common/hash.h"
 
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/utsname.h>
 #include <unistd.h>
 
-enum { MOUNTINFO_BYTES_MAX = 4 << 20, LINE_BYTES = 4096, LINKS_MAX = 40 };
+enum { MOUNTINFO_BYTES_MAX = 4 << 20, LINE_BYTES = 4096, LINKS_MAX = 40, MACHINE_ID_DIGITS = 32 };
 
-uint64_t own_machine_id(void)
+static uint64_t boot_id(void)
 {
     char text[40];
     uint64_t first = 0, last = 0;
@@ -20,6 +22,20 @@ uint64_t own_machine_id(void)
         return 0;
     }
     return first << 32 ^ last;
+}
+
+/* In a container with systemd, a service with its own /proc sees another boot ID than its
+ * neighbors, so the machine ID comes first. The host name tells clones of one disk apart. */
+uint64_t own_machine_id(void)
+{
+    char text[40];
+    struct utsname names;
+    if (!file_read_text(AT_FDCWD, "/etc/machine-id", 0, text, sizeof text) ||
+        strspn(text, "0123456789abcdef") != MACHINE_ID_DIGITS || uname(&names) != 0) {
+        return boot_id();
+    }
+    const uint64_t of_disk = hash_fnv1a(HASH_FNV1A, text, MACHINE_ID_DIGITS);
+    return hash_fnv1a(of_disk, names.nodename, strlen(names.nodename));
 }
 
 /* Returns how many bytes of the path the mount point covers, plus one; 0: the path is elsewhere.

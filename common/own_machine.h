@@ -15,7 +15,7 @@ struct directory_source {
     char nfs_server[NFS_SERVER_BYTES]; /* an IP address */
 };
 
-/* Returns a number that the processes of one kernel share until it reboots; 0: it is unknown. */
+/* Returns a number that the daemons of one machine share; 0: it is unknown. */
 uint64_t own_machine_id(void);
 /* The path is absolute, and need not exist. Symbolic links on local disks are followed. */
 struct directory_source own_machine_source(const char *path);

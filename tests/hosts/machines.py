@@ -66,14 +66,6 @@ systemctl --root base --quiet mask apt-daily.timer apt-daily-upgrade.timer conso
 : >base/etc/apt/sources.list
 rm base/etc/apt/apt.conf.d/99needrestart
 
-# Daemons tell machines apart by the boot ID. A unit with a /proc of its own would see this kernel's ID instead of its host's.
-echo 'C /run/boot-id 444 - - - /proc/sys/kernel/random/boot_id' >base/etc/tmpfiles.d/boot-id.conf
-for unit in skep-scheduler skep-web; do
-    printf '[Service]\nBindReadOnlyPaths=/run/boot-id:/proc/sys/kernel/random/boot_id\n' |
-        install -D -m 644 /dev/stdin "base/opt/site-units/$unit.service.d/boot-id.conf"
-done
-ln -s /opt/site-units base/etc/systemd/system.attached # systemd follows the link, and the search for leftovers does not.
-
 # cloud-init runs only on a host that has a seed, and asks no metadata service.
 touch base/etc/cloud/cloud-init.disabled
 printf '%s\n' 'datasource_list: [NoCloud]' 'network: {config: disabled}' 'apt: {preserve_sources_list: true}' 'ssh_deletekeys: false' \

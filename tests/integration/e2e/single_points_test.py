@@ -6,9 +6,10 @@ import uuid
 
 from cluster import ClusterCase, wait_for
 
-# In a mount namespace of its own, the gateway reads another boot ID, as on another machine.
+# In namespaces of its own, the gateway has another host name and boot ID, as on another machine.
 ELSEWHERE = """#!/bin/sh
-exec unshare --mount sh -c 'mount --bind "$0" /proc/sys/kernel/random/boot_id && exec "$@"' {boot_id} {program} "$@"
+exec unshare --mount --uts sh -c 'echo elsewhere >/proc/sys/kernel/hostname && mount --bind "$0" /proc/sys/kernel/random/boot_id &&
+    exec "$@"' {boot_id} {program} "$@"
 """
 
 
