@@ -20,6 +20,17 @@ static const char BACKUPS_SCRIPT[] =
               "! systemctl is-active -q skep-scheduler || systemctl bind skep-scheduler \"$1\" ||\n"
               "    { echo \"restart skep-scheduler, so that it can write to $1\" >&2; exit 1; }\n";
 
+/* The leader names the directory, and a scheduler must not choose where root lets it write. So the
+ * directory counts only if root has already opened it to the scheduler of some host. */
+static const char DIRECTORY_APPROVED_SCRIPT[] =
+    "case \" $(systemctl show -p ReadWritePaths --value skep-scheduler) \" in\n"
+    "    *[\\ -]\"$1 \"*) echo approved ;;\n"
+    "esac\n";
+
+static const char DIRECTORY_CHECK_SCRIPT[] =
+    "[ -d \"$1\" ] || { echo \"$1 is missing; repeat the command with --backups file:$1\" >&2; "
+    "exit 1; }\n";
+
 /* The leader names the path, so root must not read more there than the scheduler can. */
 static const char FILE_READ_SCRIPT[] = "[ ! -f \"$1\" ] ||\n"
                                        "    setpriv --reuid skep --regid skep --init-groups "
@@ -92,13 +103,34 @@ enum step_result up_storage_backups(struct up *u, struct remote_host *h)
 /* A directory or a file that the cluster's backup schedule needs on each scheduler. */
 struct need_on_hosts {
     const char *path;
+    bool is_approved;      /* of a directory */
     struct buffer content; /* of a file, in base64; secret */
 };
+
+static enum step_result step_directory_approval(void *data, struct rolling_item *item)
+{
+    struct need_on_hosts *n = data;
+    struct remote_host *h = remote_host_of(item);
+    if (n->is_approved || h->facts.roles[HOST_SCHEDULER].name[0] == '\0') {
+        return STEP_DONE;
+    }
+    const enum step_result result = remote_host_run(
+        h, DIRECTORY_APPROVED_SCRIPT, (const char *[]){n->path, NULL}, bytes_of(NULL, 0));
+    n->is_approved = result == STEP_DONE && ssh_output(&item->child)[0] != '\0';
+    return result;
+}
 
 static enum step_result step_directory(void *data, struct rolling_item *item)
 {
     const struct need_on_hosts *n = data;
-    const enum step_result result = directory_prepare(remote_host_of(item), n->path);
+    struct remote_host *h = remote_host_of(item);
+    if (!is_scheduler(h)) {
+        return STEP_DONE;
+    }
+    const enum step_result result =
+        n->is_approved ? directory_prepare(h, n->path)
+                       : remote_host_run(h, DIRECTORY_CHECK_SCRIPT, (const char *[]){n->path, NULL},
+                                         bytes_of(NULL, 0));
     if (result == STEP_FAILED) {
         return step_because(item, STEP_SKIP_REST, "backups will fail while it leads: %.400s",
                             item->why.text);
@@ -152,6 +184,28 @@ static void hosts_visit(struct up *u, const struct remote_hosts *hosts,
     (void)rolling_run(&loop, hosts->items, hosts->count);
 }
 
+static void directory_follow(struct up *u, const char *path)
+{
+    struct need_on_hosts n = {.path = path};
+    if (path[0] == '\0') {
+        return;
+    }
+    hosts_visit(u, &u->hosts, step_directory_approval, &n);
+    hosts_visit(u, &u->removed, step_directory_approval, &n);
+    hosts_visit(u, &u->hosts, step_directory, &n);
+}
+
+/* Elsewhere, or as a daemon's configuration, a file of the user skep could control root. */
+static bool may_copy(const char *path)
+{
+    static const char directory[] = "/etc/skep/";
+    if (strncmp(path, directory, strlen(directory)) != 0) {
+        return false;
+    }
+    const char *name = path + strlen(directory);
+    return strchr(name, '/') == NULL && strstr(name, ".yaml") == NULL;
+}
+
 /* The cluster stores only the path of a file that a backup section in scheduler.yaml names. */
 static void file_copy(struct up *u, const char *path)
 {
@@ -159,8 +213,10 @@ static void file_copy(struct up *u, const char *path)
     if (path[0] != '/') {
         return;
     }
-    hosts_visit(u, &u->hosts, step_file_read, &n);
-    hosts_visit(u, &u->removed, step_file_read, &n);
+    if (may_copy(path)) {
+        hosts_visit(u, &u->hosts, step_file_read, &n);
+        hosts_visit(u, &u->removed, step_file_read, &n);
+    }
     hosts_visit(u, &u->hosts, step_file_write, &n);
     secret_close(&n.content);
 }
@@ -173,8 +229,7 @@ void up_storage_follow(struct up *u)
     const struct status s =
         cli_records_ask(u->view.link.client, "backup_schedule", "", &a, &schedule, &msg);
     if (status_is_ok(s) && schedule.rows_count > 0 && record_is(schedule.rows, "active", "true")) {
-        struct need_on_hosts directory = {.path = directory_of(record_value(schedule.rows, "to"))};
-        hosts_visit(u, &u->hosts, step_directory, &directory);
+        directory_follow(u, directory_of(record_value(schedule.rows, "to")));
         file_copy(u, record_value(schedule.rows, "credentials"));
         file_copy(u, record_value(schedule.rows, "endpoint_ca_file"));
     } else if (!status_is_ok(s) && s.code != STATUS_NOT_FOUND) {
