@@ -1,7 +1,8 @@
 /* Requests and streams on a connection to the leader that sends nothing. The test stands in for
- * common/net/link.c. */
+ * common/net/link.c and for the injector. */
 #include "scheduler/web/upstream/upstream.h"
 
+#include "common/injector/injector.h"
 #include "common/net/link.h"
 #include "common/runner/item_kind.h"
 #include "proto/codec.h"
@@ -22,6 +23,14 @@ static struct link {
     void *sent_data;
     unsigned items[2]; /* messages sent, by the number of their invocation */
 } leader;
+
+void injector_take(struct injector *j, const struct drill *d, struct drill_state *out)
+{
+    (void)j;
+    (void)d;
+    (void)out;
+    fail_msg("nobody has ordered a fault");
+}
 
 struct status link_hub_open(struct link_hub **out, struct uv_loop_s *loop,
                             const struct tls_identity *own, const struct link_limits *limits,
