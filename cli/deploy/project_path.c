@@ -11,6 +11,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+/* Its argument is the Dockerfile's name. */
+#define MANIFEST_ADVICE                                                                            \
+    " needs a " MANIFEST_FILE                                                                      \
+    " with the lines name: NAME, image: ./%.100s and, for a server, web: {}"
+
 enum { HEAD_BYTES = 16 << 10 };
 
 #define COMPOSE_NAMES "@(?(*-)compose|docker-stack)?([.-]*).y?(a)ml"
@@ -101,13 +106,12 @@ struct status project_path_check_file(const char *path, struct errmsg *msg)
     }
     if (matches(DOCKERFILE_NAMES, name)) {
         return status_fail(msg, STATUS_INVALID,
-                           "%.100s needs a " MANIFEST_FILE " with image: ./%.100s; run skep init "
-                           "%.100s, and then skep deploy %.100s",
-                           path, name, path, folder);
+                           "%.100s" MANIFEST_ADVICE "; then run skep deploy %.100s", path, name,
+                           folder);
     }
     return status_fail(msg, STATUS_INVALID,
                        "%.200s is neither a directory nor a Python file; a manifest must be "
-                       "named " MANIFEST_FILE ", and skep init writes one",
+                       "named " MANIFEST_FILE,
                        path);
 }
 
@@ -120,10 +124,9 @@ struct status project_path_check(const char *path, struct errmsg *msg)
     if (has_file(path, "Dockerfile") || has_file(path, "Containerfile")) {
         char compose[NAME_MAX + 1];
         const bool has_compose = project_path_find_compose(path, compose);
-        return status_fail(msg, STATUS_INVALID,
-                           "%.150s has no " MANIFEST_FILE
-                           "%s; to write one for its Dockerfile, run skep init %.150s",
-                           path, has_compose ? ", and Skep does not read Compose files" : "", path);
+        return status_fail(msg, STATUS_INVALID, "%.150s" MANIFEST_ADVICE "%s", path,
+                           has_file(path, "Dockerfile") ? "Dockerfile" : "Containerfile",
+                           has_compose ? "; Skep does not read Compose files" : "");
     }
     char compose[NAME_MAX + 1];
     if (project_path_find_compose(path, compose)) {
