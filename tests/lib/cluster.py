@@ -676,10 +676,12 @@ class ClusterCase(unittest.TestCase):
 
     def run(self, result=None):
         """Shows the daemons' logs with a failure."""
-        before = len(result.failures) + len(result.errors)
+        failures, errors = len(result.failures), len(result.errors)
         super().run(result)
-        if len(result.failures) + len(result.errors) > before and self.cluster is not None:
-            print(f"\n{self.cluster.logs()}", file=sys.stderr)
+        found = result.failures[failures:] + result.errors[errors:]
+        if found and self.cluster is not None:
+            # unittest prints tracebacks only at its end, which an excerpt of a long output can lack.
+            print(f"\n{found[0][1]}\n{self.cluster.logs()}", file=sys.stderr)
         return result
 
     def fails(self, code, *args, says=None, **options):
