@@ -178,6 +178,9 @@ static void on_close(void *data, struct link *l, struct status why, const char *
            LOG_STR("code", status_name(why.code)), LOG_STR("why", reason));
     const bool member = p->who.role == ROLE_SCHEDULER && p->hello;
     session_free(s, p);
+    if (member && !s->stopping) {
+        versions_tell(s); /* The cluster version must not rise without this member. */
+    }
     if (member && why.code == STATUS_UNAVAILABLE) {
         scheduler_closed(s, link_peer(l)->name.text);
     }

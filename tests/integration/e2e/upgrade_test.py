@@ -403,6 +403,17 @@ class ToTheNextVersion(Rolling):
         self.assertEqual(stream.wrong, [])
         self.has_results(stream.spawned)
 
+    def test_an_absent_scheduler_prevents_the_switch_at_once(self):
+        """The operator may have stopped the scheduler to roll it back."""
+        cluster = self.cluster
+        for _ in range(4):
+            leader, (name, _other) = self.others()
+            environ = cluster.context("leader", os.path.join(cluster.data, "user"), (leader,))
+            cluster.kill(name)
+            wait_for(lambda n=name, e=environ: not self.members(e)[n]["connected"], f"{name} is disconnected")
+            self.refused(FAILED, "cluster", "finalize", env=environ, says=f"check that scheduler {name} is connected")
+            self.replace_scheduler(name, cluster.programs_of.get(name, BIN))
+
     def test_an_earlier_scheduler_is_not_taken(self):
         """It cannot join, which leaves the token as it was; nor be added, should it have joined as a later one."""
         cluster = self.cluster
