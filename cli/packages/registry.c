@@ -287,7 +287,7 @@ struct status registry_image_build(const char *reference, struct client *client,
 {
     TRY(status_prefix(msg, registry_reference_check(reference, msg), "the source"));
     struct project p = {.arena = {.bytes_max = SIZE_MAX / 2}, .folder = "."};
-    struct build b = {.project = &p, .msg = msg};
+    struct build b = {.project = &p, .ecosystem = &ecosystem_registry, .msg = msg};
     words_add(&b, &b.named, reference);
     const struct status s = import_run(&b, client, space, name, out);
     arena_close(&p.arena);
