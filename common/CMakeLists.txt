@@ -1,6 +1,7 @@
 # What every program uses. The folders below are libraries of their own, named skep_FOLDER.
 skep_library(skep_common
   SOURCES
+    architecture.c
     arena.c
     base64.c
     buffer.c
