@@ -602,7 +602,7 @@ const struct manifest_key manifest_keys[] = {
      .help = "Lets the function open pseudo-terminals. [Shells](../guides/sandboxes.md) and "
              "gVisor always can."},
     {NUMBER("resources.disk", disk_bytes, BYTES, VOLUME_BYTES_MIN, VOLUME_BYTES_MAX),
-     .flags = KEY_ZERO_IS_UNSET | KEY_FIELD_OPTIONAL,
+     .flags = KEY_ZERO_IS_UNSET | KEY_FIELD_OPTIONAL, .default_help = "none",
      .help = "Size of the instance's scratch disk at `/scratch`."},
     {NUMBER("resources.processes", processes_max, COUNT, 1, 4096), .stored = {1, 32768},
      .default_number = MANIFEST_PROCESSES_DEFAULT,

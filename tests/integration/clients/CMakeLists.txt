@@ -2,13 +2,13 @@
 if(SKEP_SANITIZE)
   return()
 endif()
-foreach(theme python app alias compat node installed editor manual_types)
+foreach(theme python app keywords alias compat node installed editor manual_types)
   add_test(NAME clients_${theme}
     COMMAND ${Python3_EXECUTABLE} -B -X dev -m unittest -v ${theme}_test
     WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})
   set_tests_properties(clients_${theme} PROPERTIES TIMEOUT 300 LABELS integration)
 endforeach()
-set_tests_properties(clients_python clients_app clients_editor PROPERTIES ENVIRONMENT "PYTHONPATH=${CMAKE_SOURCE_DIR}/clients/python")
+set_tests_properties(clients_python clients_app clients_keywords clients_editor PROPERTIES ENVIRONMENT "PYTHONPATH=${CMAKE_SOURCE_DIR}/clients/python")
 set_tests_properties(clients_installed PROPERTIES
   LABELS "integration;e2e;sandbox"
   ENVIRONMENT "PYTHONPATH=${CMAKE_SOURCE_DIR}/tests/lib;SKEP_BIN=${CMAKE_BINARY_DIR}/bin;SKEP_EXAMPLES=${CMAKE_BINARY_DIR}/examples")
