@@ -6,6 +6,15 @@ os_field() {
     sed -n "s/^$1=\"\{0,1\}\([^\"]*\)\"\{0,1\}\$/\1/p" "${SKEP_OS_RELEASE:-/etc/os-release}" 2>/dev/null || true
 }
 
+# Debian's name for this machine's architecture. Fails where Skep does not run.
+host_architecture() {
+    case "$(uname -m)" in
+    x86_64) echo amd64 ;;
+    aarch64) echo arm64 ;;
+    *) return 1 ;;
+    esac
+}
+
 # Whether the machine's own packages can build Skep. Other systems build in deploy/debian-tree.sh.
 builds_natively() {
     [[ "$(os_field ID) $(os_field VERSION_ID)" =~ ^debian\ 1[23]$ ]]
@@ -15,7 +24,7 @@ builds_natively() {
 host_has() {
     local PATH=$PATH:/usr/sbin:/sbin
     case "$1" in
-    lib*.so.*) [[ $(ldconfig -p) == *$'\t'"$1 (libc6,x86-64"* ]] ;;
+    lib*.so.*) [[ $(ldconfig -p) =~ $'\t'"$1 (libc6,"(x86-64|AArch64) ]] ;;
     python-3.10) compgen -G '/usr/bin/python3.[1-9][0-9]' >/dev/null ;; # or later, where functions look for it
     certificates) [ -n "$(host_certificates)" ] ;;
     *) command -v "$1" >/dev/null ;;

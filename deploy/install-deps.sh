@@ -14,6 +14,7 @@
 #   deploy/install-deps.sh --buildah   also buildah, to compare the images of Dockerfiles
 #   deploy/install-deps.sh --opentelemetry  also OpenTelemetry's Python SDK, to test traces
 #   deploy/install-deps.sh --foreign   also an older glibc and Python, to imitate other distributions
+#   deploy/install-deps.sh --arm64     also a cross compiler, qemu, and Debian for arm64 with two kernels, to build and test for arm64
 #   deploy/install-deps.sh --previous  also what only the previous release needs to build, if anything, to test the upgrade
 #   deploy/install-deps.sh --packages  also to make Debian packages
 #   deploy/install-deps.sh --run       no more than programs that were built elsewhere need
@@ -31,7 +32,7 @@ fail() {
 }
 
 usage() {
-    echo "usage: deploy/install-deps.sh [--run] [--dev] [--gvisor] [--bench] [--examples] [--ec2] [--s3] [--trust] [--web] [--projects] [--buildah] [--opentelemetry] [--foreign] [--previous] [--packages] [--list]"
+    echo "usage: deploy/install-deps.sh [--run] [--dev] [--gvisor] [--bench] [--examples] [--ec2] [--s3] [--trust] [--web] [--projects] [--buildah] [--opentelemetry] [--foreign] [--arm64] [--previous] [--packages] [--list]"
 }
 
 with_build=true
@@ -47,6 +48,7 @@ with_web=false
 with_projects=false
 with_buildah=false
 with_foreign=false
+with_arm64=false
 with_packaging=false
 only_list=false
 for option in "$@"; do
@@ -64,6 +66,7 @@ for option in "$@"; do
     --buildah) with_buildah=true ;;
     --opentelemetry) with_opentelemetry=true ;;
     --foreign) with_foreign=true ;;
+    --arm64) with_arm64=true ;;
     --previous) ;; # Release 0.2.0 builds with the same packages as this tree.
     --packages) with_packaging=true ;;
     --list) only_list=true ;;
@@ -78,9 +81,23 @@ for option in "$@"; do
     esac
 done
 
+architecture=$(host_architecture) || fail "Skep runs on x86-64 and arm64, and this machine is $(uname -m)"
+if [ "$architecture" = amd64 ]; then
+    qemu_package=qemu-system-x86
+    cross_packages=(gcc-aarch64-linux-gnu)
+    conda_platform=linux-64
+    cuda_target=x86_64-linux
+else
+    qemu_package=qemu-system-arm
+    cross_packages=()
+    conda_platform=linux-aarch64
+    cuda_target=sbsa-linux
+fi
+
 # Where the releases differ: the libraries' names, what the compiler's and Python's packages are called, and llhttp.
 case "$(os_field ID) $(os_field VERSION_ID)" in
 "debian 12")
+    release=bookworm
     t64=
     prometheus_packages=(prometheus)
     llhttp_run_packages=()
@@ -89,6 +106,7 @@ case "$(os_field ID) $(os_field VERSION_ID)" in
     haproxy_libraries=(liblua5.3-0)
     ;;
 "debian 13")
+    release=trixie
     t64=t64
     prometheus_packages=(prometheus promtool)
     llhttp_run_packages=(libllhttp9.2)
@@ -114,12 +132,14 @@ run_packages=(
     libnghttp2-14 "${llhttp_run_packages[@]}"
     python3 erofs-utils e2fsprogs ca-certificates git
 )
-build_packages=(
-    gcc libc6-dev make patch cmake ninja-build pkg-config protobuf-c-compiler
-    libuv1-dev libnng-dev libssl-dev libprotobuf-c-dev libyaml-dev libcmocka-dev
+library_packages=(
+    libc6-dev libuv1-dev libnng-dev libssl-dev libprotobuf-c-dev libyaml-dev libcmocka-dev
     libseccomp-dev libcap-dev libarchive-dev libjansson-dev uthash-dev libbsd-dev libpopt-dev
     libzstd-dev libcurl4-openssl-dev libnghttp2-dev "${llhttp_packages[@]}"
-    libnftables-dev libmnl-dev libcjose-dev nettle-dev tzdata valgrind
+    libnftables-dev libmnl-dev libcjose-dev nettle-dev
+)
+build_packages=(
+    gcc make patch cmake ninja-build pkg-config protobuf-c-compiler "${library_packages[@]}" tzdata valgrind
     python3 python3-pil python3-pip openssl iproute2 erofs-utils libdeflate-tools
 )
 packaging_packages=(debhelper git apt-utils gpg gpg-agent)
@@ -135,7 +155,7 @@ dev_packages=(
     mkdocs mkdocs-material python3-pymdownx graphviz
     chromium chromium-driver fonts-inter pebble lego
     python3-fastapi python3-flask python3-uvicorn python3-websockets python3-alembic libpq-dev python3-dev
-    qemu-system-x86 kmod e2fsprogs systemd debootstrap systemd-container openssh-client
+    "$qemu_package" kmod e2fsprogs systemd debootstrap systemd-container openssh-client
     libpcre2-8-0 "libopentracing-c-wrapper0$t64" "${haproxy_libraries[@]}" # for the unpacked nginx and HAProxy
     "${release_dev_packages[@]}"
 )
@@ -158,6 +178,7 @@ packages=("${run_packages[@]}")
 ! $with_examples || packages+=("${examples_packages[@]}")
 ! $with_ec2 || packages+=(awscli)
 ! $with_buildah || packages+=(netavark)
+! $with_arm64 || packages+=("${cross_packages[@]}" qemu-user qemu-system-arm kmod busybox xz-utils)
 ! $with_packaging || packages+=("${packaging_packages[@]}")
 if $only_list; then
     printf '%s\n' "${packages[@]}" | sort -u
@@ -234,7 +255,7 @@ replace() {
         "${as_root[@]}" rm -rf "$new" &&
         "${as_root[@]}" mkdir -p "$new" &&
         extract "$new" "$@" &&
-        "$finish" "$new" &&
+        "$finish" "$new" "$@" &&
         "${as_root[@]}" tee "$new/versions" <<<"$versions" >/dev/null &&
         "${as_root[@]}" find "$new" -exec touch -h {} + &&
         "${as_root[@]}" rm -rf "$directory" &&
@@ -242,7 +263,7 @@ replace() {
 }
 
 # unpack DIRECTORY FINISH PACKAGE...: unpacks the packages unless DIRECTORY has apt's candidate versions of them, and calls FINISH with the
-# new directory. Comparing needs neither root nor the network. An old copy that cannot be replaced still works, so that is a warning.
+# new directory and the packages. Comparing needs neither root nor the network. An old copy that cannot be replaced still works, so that is a warning.
 unpack() {
     local directory=$1 versions
     if [ ! -d "$directory" ]; then
@@ -258,7 +279,8 @@ unpack() {
 with_sources() {
     local lists=$1 status=0
     local apt_options=(-o "Dir::Etc::SourceList=$lists/sources.list" -o Dir::Etc::SourceParts=/dev/null -o Dir::State::status=/dev/null
-        -o "Dir::State::Lists=$lists/lists" -o "Dir::Cache=$lists/cache" -o Acquire::Languages=none -o APT::Sandbox::User=root)
+        -o "Dir::State::Lists=$lists/lists" -o "Dir::Cache=$lists/cache" -o Acquire::Languages=none -o APT::Sandbox::User=root
+        -o "APT::Architecture=$architecture" -o "APT::Architectures::=$architecture")
     "${as_root[@]}" mkdir -p "$lists"/{lists,cache} &&
         "${as_root[@]}" tee "$lists/sources.list" <<<"$2" >/dev/null &&
         apt "${apt_options[@]}" update &&
@@ -296,19 +318,22 @@ fi
 # Skep brings uv and a Dockerfile parser along, which Debian lacks. Without this copy of their wheels, CMake downloads them for each build directory.
 wheel_pins=$(dirname "${BASH_SOURCE[0]}")/wheels.txt
 download_wheels() {
-    local scratch status=0
+    local directory=$1 machine=$2 scratch status=0
     can_be_root && scratch=$(mktemp -d) || return
-    need_root "the wheels in $cache/skep-wheels"
-    echo "install-deps: downloading uv and the Dockerfile parser into $cache/skep-wheels"
-    pip3 download --ignore-requires-python --quiet --requirement "$wheel_pins" --dest "$scratch" </dev/null &&
-        "${as_root[@]}" rm -rf "$cache/skep-wheels" &&
-        "${as_root[@]}" install -D -m 644 -t "$cache/skep-wheels" "$scratch"/*.whl "$wheel_pins" || status=$?
+    need_root "the wheels in $directory"
+    echo "install-deps: downloading uv and the Dockerfile parser into $directory"
+    pip3 download --ignore-requires-python --quiet --no-deps --platform "manylinux2014_$machine" --requirement "$wheel_pins" --dest "$scratch" </dev/null &&
+        "${as_root[@]}" rm -rf "$directory" &&
+        "${as_root[@]}" install -D -m 644 -t "$directory" "$scratch"/*.whl "$wheel_pins" || status=$?
     rm -rf "$scratch"
     return "$status"
 }
-if $with_build && ! cmp -s "$wheel_pins" "$cache/skep-wheels/wheels.txt"; then
-    download_wheels || echo "install-deps: warning: could not download the wheels into $cache/skep-wheels; the build tries again" >&2
-fi
+# keep_wheels DIRECTORY MACHINE
+keep_wheels() {
+    cmp -s "$wheel_pins" "$1/wheels.txt" || download_wheels "$@" ||
+        echo "install-deps: warning: could not download the wheels into $1; the build tries again" >&2
+}
+! $with_build || keep_wheels "$cache/skep-wheels" "$(uname -m)"
 
 # Lint and tests need ruff, pyright and a current mypy, which Debian lacks. tests/lint/tool.sh runs them.
 tool_pins=$(dirname "${BASH_SOURCE[0]}")/python-tools.txt
@@ -329,12 +354,12 @@ if $with_dev && ! cmp -s "$tool_pins" "$cache/skep-python-tools/python-tools.txt
     install_python_tools || echo "install-deps: warning: could not install ruff, mypy and pyright; lint will fail" >&2
 fi
 
-# tests/vm runs Debian's own kernel; installing it would change how this machine boots. linux-image-amd64 has the kernel's version and
+# tests/vm runs Debian's own kernel; installing it would change how this machine boots. linux-image-ARCHITECTURE has the kernel's version and
 # depends on the package with its files. Most of them are drivers that no virtual machine needs.
 finish_kernel() {
     local package
-    package=$(LC_ALL=C apt-cache depends linux-image-amd64 | sed -n 's/^ *Depends: *//p' | head -n 1)
-    [ -n "$package" ] || fail "linux-image-amd64 depends on no kernel"
+    package=$(LC_ALL=C apt-cache "${apt_options[@]}" depends "$2" | sed -n 's/^ *Depends: *//p' | head -n 1)
+    [ -n "$package" ] || fail "$2 depends on no kernel"
     extract "$1" "$package" || return
     if [ -d "$1/usr/lib/modules" ]; then # Debian 13
         "${as_root[@]}" mkdir -p "$1/lib" && "${as_root[@]}" mv "$1/usr/lib/modules" "$1/lib" || return
@@ -344,7 +369,7 @@ finish_kernel() {
     "${as_root[@]}" depmod -b "$1" "$(ls "$1/lib/modules")"
 }
 if $with_dev; then
-    unpack "$cache/skep-kernel" finish_kernel linux-image-amd64
+    unpack "$cache/skep-kernel" finish_kernel "linux-image-$architecture"
     # A test has Prometheus scrape a cluster. Installing it would start it as a service.
     unpack "$cache/skep-prometheus" true "${prometheus_packages[@]}"
     # The same holds for the proxies that deploy/proxies is tested with.
@@ -412,6 +437,42 @@ if $with_projects; then
     from_npm @yarnpkg/cli-dist 4
 fi
 
+# ---- Debian for arm64: the sysroot of the cross build, and the files and kernels of tests/vm/vm.sh --arm64 ----
+
+arm64=$cache/skep-arm64
+arm64_packages=(
+    "${run_packages[@]}" "${library_packages[@]}"
+    base-files base-passwd bash dash coreutils diffutils findutils grep sed mawk tar gzip util-linux mount hostname libc-bin tzdata
+    procps iproute2 nftables strace busybox-static kmod openssl curl jq runsc python3-pil
+)
+unpack_arm64_root() {
+    local downloads=$arm64/apt/cache/archives
+    echo "install-deps: unpacking Debian for arm64 into $arm64/root"
+    apt "${apt_options[@]}" install --download-only --no-install-recommends "${arm64_packages[@]}" &&
+        "${as_root[@]}" rm -rf "$arm64/root.new" &&
+        "${as_root[@]}" "$(dirname "${BASH_SOURCE[0]}")/arm64-root.sh" "$arm64/root.new" "$downloads"/*.deb &&
+        "${as_root[@]}" rm -rf "$arm64/root" &&
+        "${as_root[@]}" mv "$arm64/root.new" "$arm64/root" &&
+        "${as_root[@]}" tee "$arm64/packages" <<<"${arm64_packages[*]}" >/dev/null
+}
+# from_arm64 RELEASE COMMAND...: runs the command while apt knows only that release's packages for arm64.
+from_arm64() {
+    local architecture=arm64 sources
+    need_root "Debian for arm64 in $arm64"
+    refresh &&
+        sources=$(debian_sources "$release" "$1" | grep ' main$') &&
+        with_sources "$arm64/apt" "$sources" "${@:2}"
+}
+if $with_arm64; then
+    if [ "$(cat "$arm64/packages" 2>/dev/null)" != "${arm64_packages[*]}" ]; then
+        from_arm64 "$release" unpack_arm64_root || fail "could not unpack Debian for arm64 into $arm64/root"
+    fi
+    [ -d "$arm64/kernel" ] || from_arm64 "$release" unpack "$arm64/kernel" finish_kernel linux-image-arm64
+    # Debian 12 has no kernel with pages of 16 KiB.
+    [ -d "$arm64/kernel-16k" ] || from_arm64 trixie unpack "$arm64/kernel-16k" finish_kernel linux-image-arm64-16k
+    keep_wheels "$arm64/wheels" aarch64
+fi
+
 # ---- Packages of conda-forge ----
 
 # conda_copy TARGET COPY PACKAGE...: creates a temporary environment, and calls COPY with it and the path that then becomes TARGET.
@@ -453,9 +514,9 @@ fi
 
 # The release archive is tested with the oldest glibc that it supports.
 copy_glibc() {
-    "${as_root[@]}" cp -rLT "$1/x86_64-conda-linux-gnu/sysroot/lib64" "$2"
+    "${as_root[@]}" cp -rLT "$1/$(uname -m)-conda-linux-gnu/sysroot/lib64" "$2"
 }
-! { $with_ec2 || $with_foreign; } || from_conda_forge 'glibc 2.34' "$cache/skep-glibc-2.34" copy_glibc sysroot_linux-64=2.34
+! { $with_ec2 || $with_foreign; } || from_conda_forge 'glibc 2.34' "$cache/skep-glibc-2.34" copy_glibc "sysroot_$conda_platform=2.34"
 
 # Debian 12 has no OpenTelemetry. Its modules are pure Python, so any interpreter can use a copy.
 copy_python_modules() {
@@ -504,7 +565,7 @@ copy_libcuda() {
 }
 copy_toolkit() {
     "${as_root[@]}" install -D -t "$2/bin" "$1/bin/ptxas" &&
-        "${as_root[@]}" install -D -m 644 -t "$2/include" "$1"/targets/x86_64-linux/include/{cuda,nvml}.h
+        "${as_root[@]}" install -D -m 644 -t "$2/include" "$1/targets/$cuda_target"/include/{cuda,nvml}.h
 }
 finish_libcuda() {
     copy_libcuda "$1" "$1" && "${as_root[@]}" rm -rf "${1:?}/usr"
@@ -521,7 +582,7 @@ libcuda_from_debian() {
 if $with_dev; then
     from_conda_forge "libcuda 575" "$cuda/575" copy_libcuda cuda-compat=12.9
     from_conda_forge "libcuda 595" "$cuda/595" copy_libcuda cuda-compat=13.2
-    from_conda_forge "CUDA toolkit" "$cuda/toolkit" copy_toolkit cuda-nvcc-tools=13 cuda-cudart-dev_linux-64=13 cuda-nvml-dev=13
+    from_conda_forge "CUDA toolkit" "$cuda/toolkit" copy_toolkit cuda-nvcc-tools=13 "cuda-cudart-dev_$conda_platform=13" cuda-nvml-dev=13
     [ -d "$cuda/535" ] || libcuda_from_debian ||
         echo "install-deps: warning: could not unpack Debian 12's libcuda1: the libcuda 535 test is skipped" >&2
 fi

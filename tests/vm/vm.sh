@@ -2,37 +2,59 @@
 # Runs a command under Debian 12's own kernel: in a virtual machine that sees this one's files, as root, and has two processors, cgroup v2 and no
 # network. What it writes is gone when it ends. The exit status is the command's; 124: it was not done in time.
 #
-#     tests/vm/vm.sh [--lean] [--steady] [--systemd] SECONDS COMMAND [ARGUMENT...]
+#     tests/vm/vm.sh [--lean] [--steady] [--systemd] [--arm64] [--16k] SECONDS COMMAND [ARGUMENT...]
 #
 # With --systemd the machine starts as Debian does, and the command is one of its services; without, there is nothing but the command.
 # With --lean it lacks the toolchains of this one: an agent looks at each of their files before its first snapshot, for minutes.
 # With --steady it has one processor, and its clock counts instructions, so that a busy host causes no timeouts in it.
+# With --arm64 it is an arm64 machine with the files of deploy/install-deps.sh --arm64. Of this machine's files it sees the source tree, and
+# the directory SKEP_VM_SHARE if that is set. --16k is the same with pages of 16 KiB, on Debian 13's kernel.
 #
 # The processor is emulated (SKEP_VM_ACCEL=kvm: not), since KVM does not work in every virtual machine: all takes many times as long.
 # SKEP_VM_MEMORY sets its memory; the default is 4G.
+# SKEP_VM_CPU sets qemu's processor. On arm64 the default has SVE and pointer authentication; neoverse-n1 has neither, and is faster.
 # qemu, the kernel and the rest come from deploy/install-deps.sh --dev.
 set -euo pipefail
 kernel=/var/cache/skep-kernel
+pages=
 systemd=false
 hidden=()
-if [ "$1" = --lean ]; then
-    hidden=(/usr/local/cuda* /usr/lib/{jvm,libreoffice,node_modules} /usr/share/{java,nodejs})
-    shift
-fi
 processors=(-smp 2)
-if [ "$1" = --steady ]; then
-    [ "${SKEP_VM_ACCEL:-tcg}" != tcg ] || processors=(-smp 1 -icount shift=0)
+root= # the directory with the machine's files, unless they are this machine's
+while [[ $1 == --* ]]; do
+    case "$1" in
+    --lean) hidden=(/usr/local/cuda* /usr/lib/{jvm,libreoffice,node_modules} /usr/share/{java,nodejs}) ;;
+    --steady) [ "${SKEP_VM_ACCEL:-tcg}" != tcg ] || processors=(-smp 1 -icount shift=0) ;;
+    --systemd) systemd=true ;;
+    --arm64) root=/var/cache/skep-arm64/root ;;
+    --16k) root=/var/cache/skep-arm64/root pages=-16k ;;
+    *)
+        echo "vm: unknown option $1" >&2
+        exit 2
+        ;;
+    esac
     shift
-fi
-if [ "$1" = --systemd ]; then
-    systemd=true
-    shift
-fi
+done
 seconds=$1
 shift
 
-if [ "$(id -u)" -ne 0 ] || ! command -v qemu-system-x86_64 >/dev/null || [ ! -d "$kernel" ]; then
-    echo "SKIP vm: needs root, and what deploy/install-deps.sh --dev installs"
+architecture=$(uname -m)
+install_option=--dev
+if [ -n "$root" ]; then
+    architecture=aarch64
+    install_option=--arm64
+    kernel=/var/cache/skep-arm64/kernel$pages
+fi
+if [ "$architecture" = aarch64 ]; then
+    board=(-machine 'virt,gic-version=max' -cpu "${SKEP_VM_CPU:-max,pauth-impdef=on,sve-max-vq=2}" -device virtio-rng-pci)
+    console=ttyAMA0
+else
+    board=(-cpu "${SKEP_VM_CPU:-max}")
+    console=ttyS0
+fi
+
+if [ "$(id -u)" -ne 0 ] || ! command -v "qemu-system-$architecture" >/dev/null || [ ! -d "$kernel" ]; then
+    echo "SKIP vm: needs root, and what deploy/install-deps.sh $install_option installs"
     exit 77
 fi
 folder=$(mktemp -d /var/tmp/skep-vm.XXXXXX)
@@ -45,22 +67,30 @@ trap 'exit 143' TERM
 version=$(ls "$kernel/lib/modules")
 first=$folder/first
 mkdir -p "$first"/{bin,proc,sys,dev,modules,host,disk,root}
-for file in "$(command -v busybox)" $(ldd "$(command -v busybox)" | grep -o '/[^ ]*'); do
-    install -D "$file" "$first$file"
-done
-for module in virtio_pci virtio_blk 9p 9pnet_virtio ext4 overlay; do
+shared=()
+if [ -n "$root" ]; then
+    install "$root/usr/bin/busybox" "$first/bin/busybox"
+    shared=("$(realpath "$(dirname "$0")/../..")" "$kernel" "$folder" ${SKEP_VM_SHARE:+"$(realpath "$SKEP_VM_SHARE")"})
+else
+    install "$(command -v busybox)" "$first/bin/busybox"
+    for file in $(ldd "$(command -v busybox)" | grep -o '/[^ ]*'); do
+        install -D "$file" "$first$file"
+    done
+fi
+for module in virtio_pci virtio_blk virtio_rng 9p 9pnet_virtio ext4 overlay; do
     modprobe -d "$kernel" -S "$version" --show-depends "$module"
 done | awk '$1 == "insmod" && !seen[$2]++ { print $2 }' >"$folder/modules"
 while read -r module; do
-    cp "$module" "$first/modules"
-    echo "/modules/${module##*/}" >>"$first/list"
+    name=$(basename "$module" .xz)
+    xz -dcf "$module" >"$first/modules/$name"
+    echo "/modules/$name" >>"$first/list"
 done <"$folder/modules"
 cat >"$first/init" <<EOF
-#!$(command -v busybox) sh
-exec $(command -v busybox) sh -e /start
+#!/bin/busybox sh
+exec /bin/busybox sh -e /start
 EOF
 cat >"$first/start" <<EOF
-b=$(command -v busybox)
+b=/bin/busybox
 \$b mount -t proc proc /proc
 \$b mount -t sysfs sys /sys
 \$b mount -t devtmpfs dev /dev
@@ -69,7 +99,15 @@ while read -r module; do \$b insmod \$module; done </list
 \$b mount -t ext4 /dev/vda /disk
 \$b mkdir -p /disk/changes/usr/lib /disk/changes/usr/local /disk/changes/usr/share /disk/work
 for path in ${hidden[*]}; do \$b mknod "/disk/changes\$path" c 0 0; done # as if deleted
-\$b mount -t overlay -o lowerdir=/host,upperdir=/disk/changes,workdir=/disk/work root /root
+\$b mount -t overlay -o lowerdir=/host$root,upperdir=/disk/changes,workdir=/disk/work root /root
+if [ -n "$root" ]; then
+    for path in /tmp /var/tmp; do \$b mkdir -p -m 1777 /disk\$path && \$b mount --bind /disk\$path /root\$path; done
+fi
+for path in ${shared[*]@Q}; do
+    layer=\$(\$b mktemp -d /disk/shared.XXXXXX)
+    \$b mkdir -p \$layer/changes \$layer/work "/root\$path"
+    \$b mount -t overlay -o "lowerdir=/host\$path,upperdir=\$layer/changes,workdir=\$layer/work" shared "/root\$path"
+done
 for i in proc sys dev; do \$b mount --move /\$i /root/\$i; done
 exec \$b switch_root /root /bin/bash $folder/begin
 EOF
@@ -83,8 +121,8 @@ export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/r
 ip link set lo up
 cd $(printf %q "$PWD")
 status=0
-setsid$(printf ' %q' "$@") </dev/null >/dev/ttyS0 2>&1 || status=\$?
-printf '\nvm: exit %d\n' "\$status" >/dev/ttyS0
+setsid$(printf ' %q' "$@") </dev/null >/dev/$console 2>&1 || status=\$?
+printf '\nvm: exit %d\n' "\$status" >/dev/$console
 echo 1 >/proc/sys/kernel/sysrq
 echo o >/proc/sysrq-trigger
 sleep 60
@@ -120,9 +158,9 @@ EOF
 
 # In the background: a signal is heard at once then, and ends the machine.
 qemu() {
-    exec timeout --kill-after 5 "$seconds" qemu-system-x86_64 -accel "${SKEP_VM_ACCEL:-tcg}" -cpu max "${processors[@]}" -m "${SKEP_VM_MEMORY:-4G}" \
-        -nodefaults -no-reboot -display none -serial stdio -kernel "$(ls "$kernel"/boot/vmlinuz-*)" -initrd "$folder/initrd" \
-        -append "console=ttyS0 quiet loglevel=1 panic=-1 systemd.show_status=false" \
+    exec timeout --kill-after 5 "$seconds" "qemu-system-$architecture" -accel "${SKEP_VM_ACCEL:-tcg}" "${board[@]}" "${processors[@]}" -m "${SKEP_VM_MEMORY:-4G}" \
+        -nodefaults -nic none -no-reboot -display none -serial stdio -kernel "$(ls "$kernel"/boot/vmlinuz-*)" -initrd "$folder/initrd" \
+        -append "console=$console quiet loglevel=1 panic=-1 systemd.show_status=false" \
         -fsdev local,id=host,path=/,security_model=none,readonly=on,multidevs=remap -device virtio-9p-pci,fsdev=host,mount_tag=host \
         -drive "file=$folder/disk,if=none,id=disk,format=raw,cache=unsafe" -device virtio-blk-pci,drive=disk </dev/null
 }
