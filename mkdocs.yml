@@ -118,6 +118,7 @@ nav:
           - Evidence: operate/evidence.md
       - Build Skep:
           - operate/building.md
+          - operate/arm64.md
           - Build a release: operate/packages.md
   - Concepts:
       - concepts/architecture.md
