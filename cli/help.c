@@ -5,6 +5,14 @@
 #include <string.h>
 
 enum { SCREEN_COLUMNS = 80, EVERYDAY_COLUMN = 28, OPTION_COLUMN = 26, GROUP_COLUMN = 34 };
+enum { NOUN_COLUMNS = 11, JOB_COLUMNS = 26 }; /* Two nouns with their jobs fill a line. */
+
+static const char first_commands[] =
+    "Get started with a Python file that declares a skep.App:\n"
+    "  skep dev --detach\n"
+    "  skep deploy search.py\n"
+    "  skep call search-model --data '{\"query\": \"honey\", \"texts\": [\"bees\", \"ice\"]}'\n"
+    "  skep dashboard\n";
 
 /* Prints a text from column `indent` on, wrapped at spaces. `at` columns of the line are used. */
 static void put_wrapped(FILE *to, int at, int indent, const char *text)
@@ -33,26 +41,55 @@ static void put_command(FILE *to, const struct verb_row *v, int column)
     put_wrapped(to, at, column, v->summary);
 }
 
-/* The first section has a line for each noun; every other section has one line. */
+/* The row after the last row of the section that begins at `first`. */
+static const struct verb_row *section_end(const struct verb_row *first)
+{
+    const struct verb_row *v = first + 1, *end = skep_syntax.verbs + skep_syntax.verbs_count;
+    while (v < end && v->section == NULL) {
+        v++;
+    }
+    return v;
+}
+
+/* Prints the section's nouns with their jobs, two in a line. */
+static void put_jobs(FILE *to, const struct verb_row *first)
+{
+    const struct verb_row *end = section_end(first);
+    int padding = 0;
+    bool is_left = true;
+    (void)fprintf(to, "%s:", first->section);
+    for (const struct verb_row *v = first; v < end; v++) {
+        if (v->job == NULL) {
+            continue;
+        }
+        if (is_left) {
+            (void)fputc('\n', to);
+            padding = 0;
+        }
+        (void)fprintf(to, "%*s  %-*s %s", padding, "", NOUN_COLUMNS, v->noun, v->job);
+        padding = JOB_COLUMNS - (int)strlen(v->job);
+        is_left = !is_left;
+    }
+    (void)fputc('\n', to);
+}
+
+/* The first section shows each noun's arguments and summary; the others show only its job. */
 void help_overview(FILE *to)
 {
-    const struct verb_row *v = skep_syntax.verbs, *end = v + skep_syntax.verbs_count;
-    (void)fprintf(to, "Usage: skep COMMAND [OPTION...] [ARGUMENT...]\n%s:\n", v->section);
-    do {
+    const struct verb_row *everyday = skep_syntax.verbs, *others = section_end(everyday);
+    const struct verb_row *end = skep_syntax.verbs + skep_syntax.verbs_count;
+    (void)fprintf(to, "Usage: skep COMMAND [OPTION...] [ARGUMENT...]\n\n%s\n%s:\n", first_commands,
+                  everyday->section);
+    for (const struct verb_row *v = everyday; v < others; v++) {
         if (v == syntax_first(v->noun)) {
             put_command(to, v, EVERYDAY_COLUMN);
         }
-    } while ((++v)->section == NULL);
-    (void)fputs("\nGroups and other commands (skep help NAME describes each):", to);
-    for (; v < end; v++) {
-        if (v->section != NULL) {
-            (void)fprintf(to, "\n  %-12s", v->section);
-        }
-        if (v == syntax_first(v->noun) && v->alias_of == NULL) {
-            (void)fprintf(to, " %s", v->noun);
-        }
     }
-    (void)fputs("\n\n", to);
+    (void)fputc('\n', to);
+    for (const struct verb_row *v = others; v < end; v = section_end(v)) {
+        put_jobs(to, v);
+    }
+    (void)fputs("\nskep help NAME describes a command, or lists the commands of a group.\n", to);
     put_wrapped(to, 0, 0, skep_syntax.exit_codes);
 }
 

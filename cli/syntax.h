@@ -58,6 +58,7 @@ struct verb_row {
     struct cli_request request;
     verb_run run;         /* NULL: cli_forward */
     const char *section;  /* a heading that begins with this row */
+    const char *job;      /* in a noun's first row: its few words in the overview */
     const char *alias_of; /* "noun verb"; an alias has only its own noun and verb beside it */
 };
 

@@ -4,7 +4,7 @@
 
 /* clang-format off */
 {"context", "list", "", JSON | TAKES_WATCH, "List contexts (known clusters)", "-o json",
- .section = "This machine", .run = verb_context_list},
+ .section = "This machine", .run = verb_context_list, .job = "Switch between clusters"},
 {"context", "use", "NAME", 0, "Switch the current context", "prod", .run = verb_context_use},
 {"context", "remove", "NAME", 0, "Remove a context", "staging", .run = verb_context_remove},
 {"host", "init", "", JSON, "Bootstrap a cluster with this host as its first scheduler",
@@ -19,7 +19,8 @@
          OPT("allow-faults", "FAULTS", "Faults that exercises may inject: names, all or none"),
          OPT("recovery-file", "FILE", "Where to write the keys (default CLUSTER.recovery)"),
          OPT("restore", NULL, "Read the keys from the recovery file instead; - is stdin"),
-         OPT("timeout", "TIME", "Time limit of each wait (default 2m)"))},
+         OPT("timeout", "TIME", "Time limit of each wait (default 2m)")),
+ .job = "Set up and check this host"},
 {"host", "join", "", JSON, "Join this host as a scheduler, agent or gateway",
  "--token-file token --label zone=a", .run = verb_host_join,
  .details = "Needs root. The token decides the role. Returns when the daemon is ready.",
@@ -51,18 +52,21 @@
          OPT("force", NULL, "Also if the cluster does not answer, or this is its last scheduler"),
          OPT("timeout", "TIME", "Terminate invocations that still run then (default 10m)"))},
 {"init", NULL, "[DIR]", 0, "Write a skep.yaml for a Dockerfile or a Python handler", "./greet",
- .run = verb_init, OPTIONS(OPT("name", "NAME", "The function's name (default: the directory's)"))},
+ .run = verb_init, OPTIONS(OPT("name", "NAME", "The function's name (default: the directory's)")),
+ .job = "Write a skep.yaml"},
 {"as-modal", NULL, "[COMMAND...]", TAKES_CONTEXT, "Run a program whose import modal gives Skep",
  "python3 evaluate.py", .run = verb_as_modal,
  .details = "Without COMMAND, prints the directory that does the same in PYTHONPATH. For run, "
             "serve and deploy of a Python file, pass --as-modal instead.",
- OPTIONS(OPT("in", "NAMESPACE", "Namespace of the program's functions and sandboxes"))},
+ OPTIONS(OPT("in", "NAMESPACE", "Namespace of the program's functions and sandboxes")),
+ .job = "Run a program for Modal"},
 {"completion", NULL, "bash|zsh|fish", 0, "Print a shell completion script", "bash > skep.bash",
  .details = "To load the script: source <(skep completion bash). The package installs the scripts.",
- .run = verb_completion},
+ .run = verb_completion, .job = "Shell completion"},
 {"manual", NULL, "DIR", 0, "Write the man pages to an existing directory", "./man1",
- .run = verb_manual},
-{"version", NULL, "", JSON, "Print the version", "-o json", .run = verb_version},
+ .run = verb_manual, .job = "Write the man pages"},
+{"version", NULL, "", JSON, "Print the version", "-o json", .run = verb_version,
+ .job = "Print the version"},
 /* clang-format on */
 
 #endif

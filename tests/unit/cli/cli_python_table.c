@@ -147,7 +147,14 @@ int main(void)
         }
     }
 
-    (void)puts(")\n\nSPELLINGS = {");
+    (void)puts(")\n\nJOBS = {");
+    for (const struct verb_row *v = skep_syntax.verbs; v < end; v++) {
+        if (v->job != NULL) {
+            (void)printf("    \"%s\": \"%s\",\n", v->noun, v->job);
+        }
+    }
+
+    (void)puts("}\n\nSPELLINGS = {");
     for (const struct verb_row *v = skep_syntax.verbs; v < end; v++) {
         if (v->alias_of != NULL) {
             put_spelling(v->noun, v->verb, v);

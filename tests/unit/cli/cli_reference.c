@@ -3,6 +3,10 @@
  *     build/release/bin/cli_reference > docs/reference/cli.md */
 #include "cli/syntax.h"
 
+#include <string.h>
+
+enum { WRAP_COLUMN = 130 }; /* Another option still fits the manual's 160 columns. */
+
 static void put_option(const struct verb_option *o)
 {
     char label[OPTION_LABEL_BYTES];
@@ -10,28 +14,83 @@ static void put_option(const struct verb_option *o)
     (void)printf("- `%s`: %s.\n", label, o->help);
 }
 
+static bool is_listed(const struct verb_row *v)
+{
+    return v->alias_of == NULL && (v->flags & INTERNAL) == 0;
+}
+
+/* Whether the nearest option of this name above, under the same heading, is the same option. */
+static bool is_as_above(const struct verb_row *command, const struct verb_option *wanted)
+{
+    const struct verb_option *nearest = NULL;
+    for (const struct verb_row *v = syntax_first(command->noun); v < command; v++) {
+        if (!is_listed(v) || strcmp(v->noun, command->noun) != 0) {
+            continue;
+        }
+        for (const struct verb_option *o = v->options; o != NULL && o->name != NULL; o++) {
+            if (strcmp(o->name, wanted->name) == 0) {
+                nearest = o;
+            }
+        }
+    }
+    if (nearest == NULL) {
+        return false;
+    }
+    char above[OPTION_LABEL_BYTES], label[OPTION_LABEL_BYTES];
+    syntax_label(nearest, above);
+    syntax_label(wanted, label);
+    return strcmp(above, label) == 0 && strcmp(nearest->help, wanted->help) == 0;
+}
+
+static void put_options_as_above(const struct verb_row *v)
+{
+    int column = 0;
+    for (const struct verb_option *o = v->options; o->name != NULL; o++) {
+        if (!is_as_above(v, o)) {
+            continue;
+        }
+        const char *before = column == 0 ? "- As above: " : ", ";
+        if (column > WRAP_COLUMN) {
+            before = ",\n  ";
+            column = 0;
+        }
+        column += printf("%s`--%s`", before, o->name);
+    }
+    if (column > 0) {
+        (void)puts(".");
+    }
+}
+
+static void put_options(const struct verb_row *v)
+{
+    if (v->options == NULL) {
+        return;
+    }
+    (void)putchar('\n');
+    for (const struct verb_option *o = v->options; o->name != NULL; o++) {
+        if (!is_as_above(v, o)) {
+            put_option(o);
+        }
+    }
+    put_options_as_above(v);
+}
+
+/* The commands of a group share a heading. */
 static void put_command(const struct verb_row *v)
 {
     char name[VERB_NAME_BYTES];
     syntax_name(v, name);
-    /* The heading has no arguments, so that its anchor stays when they change. */
-    (void)printf("\n### skep %s\n\n", name);
-    if (v->args[0] != '\0') {
-        (void)printf("`skep %s %s`: ", name, v->args);
+    if (v == syntax_first(v->noun)) {
+        (void)printf("\n### skep %s\n", v->noun);
     }
-    (void)printf("%s.", v->summary);
+    (void)printf("\n`%s%s%s`: %s.", name, v->args[0] == '\0' ? "" : " ", v->args, v->summary);
     const struct verb_row *alias = syntax_alias(v);
     if (alias != NULL) {
         syntax_name(alias, name);
-        (void)printf(" Alias: `skep %s`.", name);
+        (void)printf(" Alias: `%s`.", name);
     }
     (void)putchar('\n');
-    for (const struct verb_option *o = v->options; o != NULL && o->name != NULL; o++) {
-        if (o == v->options) {
-            (void)putchar('\n');
-        }
-        put_option(o);
-    }
+    put_options(v);
 }
 
 int main(void)
@@ -75,7 +134,7 @@ int main(void)
         if (v->section != NULL) {
             (void)printf("\n## %s\n", v->section);
         }
-        if (v->alias_of == NULL && (v->flags & INTERNAL) == 0) {
+        if (is_listed(v)) {
             put_command(v);
         }
     }

@@ -136,7 +136,7 @@ static void help_lists_commands_groups_and_the_exit_codes(void **state)
     for (size_t i = 0; i < 3; i++) {
         assert_int_equal(run(words[i], NULL), CLI_DONE);
         holds(out_text, "skep call NAME [-]");
-        holds(out_text, " cluster node ");
+        holds(out_text, " node        List, label, drain nodes");
         holds(out_text, "Exit codes: 0 done");
         assert_string_equal(error_text, "");
     }

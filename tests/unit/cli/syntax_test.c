@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { SCREEN_LINES = 24, SCREEN_COLUMNS = 80, WORDS_MAX = 24, TEXT_BYTES = 8192 };
+enum { OVERVIEW_LINES_MAX = 64, SCREEN_COLUMNS = 80, WORDS_MAX = 24, TEXT_BYTES = 8192 };
 
 #define EACH_ROW(v)                                                                                \
     const struct verb_row *v = skep_syntax.verbs;                                                  \
@@ -208,10 +208,10 @@ static void the_help_of_each_command_has_its_options_and_its_example(void **stat
     }
 }
 
-static void the_overview_fits_a_screen_and_reaches_every_command(void **state)
+static void the_overview_is_short_and_reaches_every_command(void **state)
 {
     (void)state;
-    assert_in_range(lines_of(help_of(NULL, NULL)), 1, SCREEN_LINES);
+    assert_in_range(lines_of(help_of(NULL, NULL)), 1, OVERVIEW_LINES_MAX);
     for (EACH_ROW(row)) {
         const struct verb_row *v = syntax_resolve(row);
         require(has_word(help_of(NULL, NULL), v->noun), v, "the overview lacks the noun");
@@ -224,6 +224,30 @@ static void the_overview_fits_a_screen_and_reaches_every_command(void **state)
                     "the group's help must list exactly the commands for users");
         }
     }
+}
+
+static void the_overview_describes_each_noun(void **state)
+{
+    (void)state;
+    const char *overview = help_of(NULL, NULL);
+    for (EACH_ROW(v)) {
+        if (v != syntax_first(v->noun) || v->alias_of != NULL) {
+            require(v->job == NULL, v, "only a noun's first row has a job");
+            continue;
+        }
+        require(has_word(overview, v->job != NULL ? v->job : v->summary), v, "the noun has no job");
+    }
+}
+
+static void the_help_leads_with_a_python_file(void **state)
+{
+    (void)state;
+    assert_non_null(strstr(help_of(NULL, NULL), "  skep dev --detach\n  skep deploy search.py\n"));
+    assert_non_null(strstr(help_of(syntax_find("deploy", NULL), NULL), "skep.App"));
+    const char *run = help_of(syntax_find("run", NULL), NULL);
+    assert_non_null(strstr(run, "--detach"));
+    assert_non_null(strstr(run, "current"));
+    assert_non_null(strstr(run, "private"));
 }
 
 static void old_and_usual_names_send_the_same_request(void **state)
@@ -435,7 +459,9 @@ int main(void)
         cmocka_unit_test(each_option_has_a_text_and_takes_effect),
         cmocka_unit_test(each_field_belongs_to_an_option),
         cmocka_unit_test(the_help_of_each_command_has_its_options_and_its_example),
-        cmocka_unit_test(the_overview_fits_a_screen_and_reaches_every_command),
+        cmocka_unit_test(the_overview_is_short_and_reaches_every_command),
+        cmocka_unit_test(the_overview_describes_each_noun),
+        cmocka_unit_test(the_help_leads_with_a_python_file),
         cmocka_unit_test(old_and_usual_names_send_the_same_request),
         cmocka_unit_test(options_and_a_second_argument_become_arguments_of_the_action),
         cmocka_unit_test(old_and_usual_options_set_the_same_fields),

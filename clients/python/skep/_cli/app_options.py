@@ -16,8 +16,8 @@ from .command_table import COMMANDS
 from .syntax import Option
 
 _SUMMARIES = {
-    "run": "Deploy the file's functions under temporary names, run its local entry point or one "
-    "function, and delete them.",
+    "run": "Deploy the file's functions to your current cluster under temporary names, run its "
+    "local entry point or one function, and delete them.",
     "serve": "Deploy the file's functions under temporary names, and again after each edit, until "
     "Ctrl-C.",
     "deploy": "Deploy the file's functions, and delete those that the application no longer has.",

@@ -31,7 +31,7 @@ COMMANDS = (
         Option("data", arg="DIR", help="Data directory (default ~/.local/state/skep/dev)", letter="d"), COMMON["output"], COMMON["watch"],)),
     Command("dev stop", summary="Stop the development cluster and delete its data", example="--data ./cluster", section="Everyday commands", has_code=True, options=(
         Option("data", arg="DIR", help="Data directory (default ~/.local/state/skep/dev)", letter="d"),)),
-    Command("run", args="DIR|FILE.py [-]", summary="Run a Python application, or a directory's function", example="./greet --data '\"Ada\"' --watch", details="FILE.py[::NAME] runs in your current cluster, and has its own options: see skep run --help FILE.py. The options below are for DIR, whose function is deployed and called on a cluster that starts on this machine on demand and has its own contexts file. Logs go to stderr and the result to stdout. With -, the payload is read from stdin.", section="Everyday commands", has_code=True, options=(
+    Command("run", args="DIR|FILE.py [-]", summary="Run a Python application, or a directory's function", example="./greet --data '\"Ada\"' --watch", details="FILE.py[::NAME] runs in your current cluster, under temporary names. There, -d means --detach; skep run --help FILE.py lists those options. DIR runs in a private cluster, which starts on this machine on demand. The options below are for DIR, where -d means --data. Logs go to stderr and the result to stdout. With -, the payload is read from stdin.", section="Everyday commands", has_code=True, options=(
         Option("data", arg="TEXT", help="The payload", letter="d"),
         Option("file", arg="FILE", help="Read the payload from a file; - is stdin", letter="f"),
         Option("timeout", arg="TIME", help="Time limit of the call (default: the function's)", letter="t"),
@@ -43,7 +43,7 @@ COMMANDS = (
         Option("port", arg="N", help="Serve a web function on 127.0.0.1 until Ctrl-C; 0 takes a free port"),
         Option("idle", arg="TIME", help="Stop the cluster after this idle time (default 10m)"),)),
     Command("serve", args="FILE.py", summary="Serve a Python application, and reload its edits", example="app.py", details="Its functions get temporary names in your current cluster, and end with this command. skep serve --help FILE.py lists the options.", section="Everyday commands", has_code=True, options=(COMMON["context"],)),
-    Command("deploy", args="DIR|FILE.py", summary="Deploy the functions of a directory or a Python file", example="./greet --in shop", details="Prints the function's revision and URL, starts an instance if there is capacity, and waits until the revision serves calls, or fails to start (exit code 1). A canary release is followed to 100%, a held step, or its rollback (exit code 1). A Python file takes these options, and more: see skep deploy --help FILE.py.", section="Everyday commands", has_code=True, options=(
+    Command("deploy", args="DIR|FILE.py", summary="Deploy the functions of a directory or a Python file", example="app.py --in shop", details="FILE.py declares a skep.App, and DIR has a skep.yaml. Both go to your current cluster. Prints the function's revision and URL, starts an instance if there is capacity, and waits until the revision serves calls, or fails to start (exit code 1). A canary release is followed to 100%, a held step, or its rollback (exit code 1). A Python file takes these options, and more: see skep deploy --help FILE.py.", section="Everyday commands", has_code=True, options=(
         Option("in", arg="NAMESPACE", help="Namespace to use if the manifest names none", other_name="namespace"),
         Option("function", arg="NAME", help="Deploy only this function of the manifest"),
         Option("plan", help="Print what would change and list the files, without deploying"),
@@ -493,12 +493,12 @@ COMMANDS = (
     Command("isolation run", args="[NODE]", summary="Run the isolation checks now", example="n1", details="Exits with code 1 if a check fails.", section="Security", has_code=True, options=(COMMON["context"], COMMON["output"],)),
     Command("retention status", summary="Show the oldest payloads found by the last retention scan", example="-o json", section="Security", has_code=True, options=(COMMON["context"], COMMON["output"], COMMON["watch"],)),
     Command("retention verify", summary="Run a retention scan now", example="--context prod", details="Exits with code 1 if data is too old, a tracer record is found, or a daemon does not report.", section="Security", has_code=True, options=(COMMON["context"], COMMON["output"],)),
-    Command("login", args="[URL|INVITATION]", summary="Log in with an invitation, or by single sign-on", example="https://skep.example.com", details="With an invitation of skep invite, or - to read that from stdin, gets an API token. With the URL of skep-web, gets a short-lived personal token. With --address, gets a short-lived certificate and creates a context. Later logins need no options. Without a browser, open the printed address on any machine, and paste the address of the last page.", section="Security", has_code=True, options=(
+    Command("login", args="[URL|INVITATION]", summary="Log in with an invitation, or by single sign-on", example="https://skep.example.com", details="With an invitation of skep invite, or - to read that from stdin, gets an API token. With the URL of skep-web, gets a short-lived personal token. With --address, gets a short-lived certificate and creates a context. Later logins need no options. Without a browser, open the printed address on any machine, and paste the address of the last page.", section="Access", has_code=True, options=(
         Option("address", arg="HOST:PORT", help="A scheduler of a cluster that has no context yet"),
         Option("ca", arg="FILE", help="The CA certificate of that cluster, or of the URL"),
         Option("no-browser", help="Only print the address"),
         Option("timeout", arg="TIME", help="How long to wait for you to sign in (default 10m)", letter="t"), COMMON["context"], COMMON["output"],)),
-    Command("logout", summary="End your login on this machine", example="--all", section="Security", has_code=True, options=(
+    Command("logout", summary="End your login on this machine", example="--all", section="Access", has_code=True, options=(
         Option("all", help="Also revoke your logins on all machines"), COMMON["context"], COMMON["output"],)),
     Command("whoami", summary="Show your identity and roles", example="--context prod", section="Access", query="whoami", options=(COMMON["context"], COMMON["output"],)),
     Command("join", summary="Join a cluster as a user", example="--token-file token --name bob", details="The new context becomes the current context.", section="Access", has_code=True, options=(
@@ -671,6 +671,69 @@ COMMANDS = (
     Command("manual", args="DIR", summary="Write the man pages to an existing directory", example="./man1", section="This machine", has_code=True, options=()),
     Command("version", summary="Print the version", example="-o json", section="This machine", has_code=True, options=(COMMON["output"],)),
 )
+
+JOBS = {
+    "app": "Whole applications",
+    "function": "Scale, roll back, delete",
+    "release": "Canary releases",
+    "secret": "Passwords and API keys",
+    "image": "Root file systems",
+    "saved": "Saved sandboxes",
+    "cache": "Caches on the nodes",
+    "volume": "Files in shared volumes",
+    "snapshot": "Memory snapshots",
+    "invocation": "Background jobs",
+    "cancel": "Cancel a job",
+    "output": "Delete a job's result",
+    "dead": "Jobs that have failed",
+    "schedule": "Cron schedules",
+    "tenant": "Queues by tenant",
+    "shell": "Shell in a new instance",
+    "exec": "Command in a new instance",
+    "sandbox": "Open sandboxes and shells",
+    "alert": "Active alerts",
+    "webhook": "Where alerts are sent",
+    "dashboard": "Open the dashboard",
+    "stats": "Load over time",
+    "usage": "Resource hours by month",
+    "metrics": "Prometheus metrics",
+    "bench": "Measure a function",
+    "exercise": "Test recovery from faults",
+    "cluster": "Schedulers and upgrades",
+    "node": "List, label, drain nodes",
+    "gateway": "HTTPS gateways",
+    "pool": "Add machines by load",
+    "setting": "Cluster settings",
+    "backup": "Backups of the cluster",
+    "support": "Logs for a bug report",
+    "domain": "Custom domains",
+    "lease": "Temporary functions",
+    "key": "Encryption at rest",
+    "audit": "The audit log",
+    "evidence": "Exports for auditors",
+    "vuln": "Vulnerability scans",
+    "isolation": "Isolation checks",
+    "retention": "Age of stored payloads",
+    "login": "Log in to a cluster",
+    "logout": "End your login",
+    "whoami": "Your identity and roles",
+    "join": "Join a cluster as a user",
+    "invite": "Invite a colleague",
+    "sso": "Single sign-on",
+    "namespace": "Namespaces for teams",
+    "role": "Sets of permissions",
+    "access": "Grant and review roles",
+    "user": "Suspend and remove users",
+    "token": "API tokens",
+    "ca": "Certificates, join tokens",
+    "context": "Switch between clusters",
+    "host": "Set up and check this host",
+    "init": "Write a skep.yaml",
+    "as-modal": "Run a program for Modal",
+    "completion": "Shell completion",
+    "manual": "Write the man pages",
+    "version": "Print the version",
+}
 
 SPELLINGS = {
     "release list": "release status",

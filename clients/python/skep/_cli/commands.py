@@ -119,6 +119,7 @@ _MISSING_OPTIONS = {
 }
 
 SPELLINGS = command_table.SPELLINGS | {"rollback": "function rollback"}
+JOBS = command_table.JOBS | {"get": "Print any query as JSON"}
 
 ALL = {command.name: command for command in command_table.COMMANDS}
 ALL["get"] = Command(

@@ -13,7 +13,14 @@ _SCREEN_COLUMNS = 80
 _EVERYDAY_COLUMN = 28
 _OPTION_COLUMN = 26
 _GROUP_COLUMN = 34
-_SECTION_COLUMN = 16
+_NOUN_COLUMNS = 11
+_JOB_COLUMNS = 26
+_FIRST_COMMANDS = """\
+Get started with a Python file that declares a skep.App:
+  skep login URL|INVITATION
+  skep deploy app.py
+  skep app list
+"""
 
 
 def needs_full_program(what: str) -> str:
@@ -51,18 +58,24 @@ def _option_lines(option: Option) -> list[str]:
     return _wrapped(option.help, label, _OPTION_COLUMN)
 
 
+def _job_lines(nouns: list[str]) -> list[str]:
+    cells = [f"  {noun:{_NOUN_COLUMNS}} {commands.JOBS[noun]:{_JOB_COLUMNS}}" for noun in nouns]
+    return ["".join(cells[at : at + 2]).rstrip() for at in range(0, len(cells), 2)]
+
+
 def overview() -> str:
     available = [each for each in commands.ALL.values() if each.name in commands.AVAILABLE]
     by_section = itertools.groupby(available, lambda command: command.section)
     heading, everyday = next(by_section)
-    lines = ["Usage: skep COMMAND [OPTION...] [ARGUMENT...]", "", f"{heading}:"]
+    lines = ["Usage: skep COMMAND [OPTION...] [ARGUMENT...]", "", _FIRST_COMMANDS, f"{heading}:"]
     for command in everyday:
         lines += _command_lines(command, _EVERYDAY_COLUMN)
 
-    lines += ["", "Groups and other commands (skep help NAME describes each):"]
+    lines.append("")
     for section, members in by_section:
         nouns = dict.fromkeys(command.noun for command in members)
-        lines += _wrapped(" ".join(nouns), f"  {section}", _SECTION_COLUMN)
+        lines += [f"{section}:", *_job_lines(list(nouns))]
+    lines += ["", "skep help NAME describes a command, or lists the commands of a group."]
 
     scope = (
         "This skep is that of the Python package, and uses HTTPS. The full program has more "
