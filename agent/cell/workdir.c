@@ -20,12 +20,7 @@
 
 /* Small code is copied, because file calls are slower in an overlay. Without root, an overlay also
  * cannot rename a lower directory. */
-enum {
-    ROOT_COPY_BYTES_MAX = 1 << 20,
-    COPY_BYTES_MAX = 64 << 20,
-    COPY_ONE_IN = 4,
-    PAGE_BYTES = 4096
-};
+enum { ROOT_COPY_BYTES_MAX = 1 << 20, COPY_BYTES_MAX = 64 << 20, COPY_ONE_IN = 4 };
 
 struct workdir {
     const struct cell_spec *spec;
@@ -85,7 +80,7 @@ static bool tree_walk(struct workdir *w, const char *top,
 
 static bool entry_fits(struct workdir *w, const FTSENT *e)
 {
-    w->copy_bytes += (uint64_t)e->fts_statp->st_size + PAGE_BYTES;
+    w->copy_bytes += (uint64_t)e->fts_statp->st_size + (uint64_t)getpagesize();
     return w->copy_bytes <= (geteuid() == 0 ? ROOT_COPY_BYTES_MAX : COPY_BYTES_MAX) &&
            w->copy_bytes <= w->spec->tmp_bytes / COPY_ONE_IN;
 }

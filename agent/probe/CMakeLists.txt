@@ -29,6 +29,7 @@ add_library(probe_runner OBJECT
 probe_plain(probe_runner)
 
 set(probe_checks
+  check_arch_${SKEP_ARCHITECTURE}.c
   check_files.c
   check_host.c
   check_kernel.c
@@ -40,6 +41,9 @@ set(probe_checks
   check_writable_root.c
   run.c
   targets.c)
+if(SKEP_ARCHITECTURE STREQUAL "arm64")
+  list(APPEND probe_checks program_arm32.c)
+endif()
 # In a folder of its own, which an agent mounts at /app.
 add_executable(skep-canary main.c ${probe_checks} $<TARGET_OBJECTS:probe_runner>)
 probe_plain(skep-canary)

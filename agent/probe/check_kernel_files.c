@@ -11,7 +11,7 @@
 #include <sys/sysinfo.h>
 #include <unistd.h>
 
-enum { DEPTH_MAX = 32, PAGE_BYTES = 4096, THREADS_MAX = 16 };
+enum { DEPTH_MAX = 32, THREADS_MAX = 16 };
 
 /* Patterns of fnmatch(3) with FNM_EXTMATCH, in which * also matches a slash. */
 static const char *const cell_files[] = {
@@ -152,7 +152,7 @@ static void figures_check(struct check *c, bool gpu)
         uint64_t most;
     } figures[] = {
         {"/proc/meminfo", "MemTotal: %llu", "memory", bytes / 1024},
-        {"/proc/vmstat", "nr_free_pages %llu", "free pages", bytes / PAGE_BYTES},
+        {"/proc/vmstat", "nr_free_pages %llu", "free pages", bytes / (uint64_t)getpagesize()},
         {"/proc/stat", "ctxt %llu", "context switches", 0},
         {"/proc/loadavg", "%*s %*s %*s %*u/%llu", "threads", THREADS_MAX},
         {"/proc/swaps", "/%*s %*s %llu", "swap space", 0},

@@ -80,7 +80,7 @@
     X(kernel_log, "kernel-log", "reads the kernel's log")                                          \
     X(swap, "swap", "turns on swap space")                                                         \
     X(io_ports, "io-ports", "asks for the machine's I/O ports")                                    \
-    X(calls_32, "32-bit-calls", "makes system calls of the i386 and x32 tables")                   \
+    X(calls_32, "32-bit-calls", "makes 32-bit system calls: i386 and x32, or Arm")                 \
     X(personality, "personality", "turns off address randomisation")                               \
     X(sysrq, "sysrq", "opens /proc/sysrq-trigger for writing")                                     \
     X(core_pattern, "core-pattern", "opens core_pattern, modprobe and other helpers for writing")  \

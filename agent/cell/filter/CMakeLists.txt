@@ -2,7 +2,7 @@
 skep_library(cell_syscalls
   SOURCES syscall_table.c
   LINK)
-add_executable(cell_filter_gen filter_gen.c filter_rules.c filter_sentry.c filter_set_id.c filter_table.c)
+add_executable(cell_filter_gen filter_arch_${SKEP_ARCHITECTURE}.c filter_gen.c filter_rules.c filter_sentry.c filter_set_id.c filter_table.c)
 target_link_libraries(cell_filter_gen PRIVATE
   project_options project_warnings cell_syscalls skep_common PkgConfig::libseccomp)
 if(SKEP_SANITIZE)

@@ -293,7 +293,7 @@ static void make_vmstat(struct text *t, struct made *cell)
 {
     const struct memory m = memory_of(cell);
     put(t, "nr_free_pages %" PRIu64 "\npgpgin 0\npgpgout 0\npswpin 0\npswpout 0\n",
-        m.free_bytes / 4096);
+        m.free_bytes / (uint64_t)getpagesize());
 }
 
 static const struct {

@@ -19,7 +19,8 @@ static bool may_name(const char *name, size_t file)
 struct answer call_open(struct sentry *s, const struct call *c)
 {
     char path[PATH_MAX];
-    const uint64_t address = c->a[c->number == SYS_open ? 0 : 1];
+    const bool has_directory = c->number == SYS_openat || c->number == SYS_openat2;
+    const uint64_t address = c->a[has_directory ? 1 : 0];
     if (guest_read_text(&c->guest, address, path, sizeof path) != 0) {
         return answer_go_on();
     }

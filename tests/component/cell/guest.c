@@ -496,7 +496,8 @@ static int do_ask_gpu(const char *argument)
 
 /* ---- Memory given back, as a restored process has it: a private map of a memory file ---- */
 
-enum { PAGE = 4096, PAGES = 64, THREADS = 4, ROUNDS = 50 };
+enum { PAGES = 64, THREADS = 4, ROUNDS = 50 };
+#define PAGE ((size_t)getpagesize())
 
 /* What skep-restore leaves mapped, of a process that had no files in its memory. */
 static void map_state(void)

@@ -1,5 +1,8 @@
 /* What a program sees of system calls: the same lines outside and in a cell (same_test.c). One
  * group of them per run, named by the first argument; the second is an empty folder. */
+#include "agent/cell/filter/arch.h"
+#include "tests/lib/raw_open.h"
+
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -163,7 +166,7 @@ static long do_indirect(void)
 static long do_indirect_proc(void)
 {
     int fd = (int)syscall(SYS_openat, AT_FDCWD, "/proc/uptime", O_RDONLY, 0);
-    fd = fd < 0 || close(fd) != 0 ? -1 : (int)syscall(SYS_open, "/proc/uptime", O_RDONLY);
+    fd = fd < 0 || close(fd) != 0 ? -1 : (int)raw_open("/proc/uptime", O_RDONLY);
     return fd < 0 ? -1 : close(fd);
 }
 
@@ -171,7 +174,8 @@ static long do_linger(void)
 {
     const struct linger reset = {.l_onoff = 1};
     const int fd = socket(AF_INET, SOCK_STREAM, 0);
-    return setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof reset) != 0 ? -1 : close(fd);
+    const int result = setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
+    return close(fd) != 0 ? -1 : result;
 }
 
 static long do_resources(void)
@@ -201,6 +205,13 @@ static void *busy(void *data)
         (void)do_resources();
     }
     return NULL;
+}
+
+/* Where the sentry cannot repeat a call, the calls that wait for the sentry may end with EINTR. */
+static bool may_be_interrupted(long (*call)(void))
+{
+    return !ARCH_RESTARTS_CALLS && (call == do_resources || call == do_watch ||
+                                    call == do_indirect_proc || call == do_linger);
 }
 
 static void group_signals(void)
@@ -235,6 +246,9 @@ static void group_signals(void)
             arm(turn);
             while (signals == 0 && result >= 0) {
                 result = calls[i].call();
+                if (result < 0 && errno == EINTR && may_be_interrupted(calls[i].call)) {
+                    result = 0;
+                }
             }
         }
         say(calls[i].name, result);

@@ -3,8 +3,10 @@
 #include "agent/cell/common/cell_client.h"
 #include "agent/cell/common/cell_usage.h"
 #include "agent/cell/common/cgroup.h"
+#include "agent/cell/filter/arch.h"
 #include "agent/cell/sentry/calls.h"
 #include "agent/cell/sentry/made.h"
+#include "agent/cell/sentry/restart_x86_64.h"
 #include "common/check.h"
 #include "common/mem.h"
 #include "common/process_stat.h"
@@ -13,14 +15,12 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void thread_read(const char *text, const uint8_t *code, size_t size)
+static void thread_read(const char *text)
 {
     struct guest_facts facts = {0};
     uint64_t stack = 0;
     CHECK(guest_facts_parse(text, &facts) != 0 || facts.process >= 0);
     CHECK(guest_stack_parse(text, &stack) == 0 || stack == 0);
-    long number = restart_number(code, size);
-    CHECK(number < 0 || size > 6);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -46,7 +46,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     for (size_t i = 0; i < CGROUP_CONTROLLERS_COUNT_; i++) {
         CHECK(memchr(mounts.of[i].path, '\0', sizeof mounts.of[i].path) != NULL);
     }
-    thread_read(text, data, size);
+    thread_read(text);
+#if ARCH_RESTARTS_CALLS
+    CHECK(restart_number(data, size) < 0 || size > 6);
+#endif
     mem_free(text);
     return 0;
 }

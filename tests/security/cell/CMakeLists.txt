@@ -1,5 +1,9 @@
 # The program that makes the attempts, inside and outside: static and without sanitizers, whatever the build is.
-add_executable(escape_guest escape_guest.c attempts_calls.c attempts_paths.c attempts_reach.c attempts_sentry.c)
+add_executable(escape_guest escape_guest.c attempts_calls.c attempts_paths.c attempts_reach.c attempts_sentry.c
+  attempts_${SKEP_ARCHITECTURE}.c)
+if(SKEP_ARCHITECTURE STREQUAL "arm64")
+  target_sources(escape_guest PRIVATE ${CMAKE_SOURCE_DIR}/agent/probe/program_arm32.c)
+endif()
 target_include_directories(escape_guest PRIVATE ${CMAKE_SOURCE_DIR})
 target_compile_definitions(escape_guest PRIVATE _GNU_SOURCE)
 target_compile_options(escape_guest PRIVATE -O1 -Wall -Wextra -Wshadow -Werror -Wno-unused-result)
@@ -17,7 +21,12 @@ add_dependencies(cell_escape_test escape_guest)
 add_test(NAME cell_escape_blank_test COMMAND ${own_network} $<TARGET_FILE:cell_escape_test>)
 set_tests_properties(cell_escape_blank_test PROPERTIES TIMEOUT 900 PROCESSORS 2 LABELS security ENVIRONMENT CELL_BLANK=1)
 # As on Linux before 5.19, where a signal can interrupt a call that the sentry serves.
-add_test(NAME cell_escape_old_kernel_test COMMAND ${own_network} $<TARGET_FILE:without> killable -- $<TARGET_FILE:cell_escape_test>)
+if(SKEP_ARCHITECTURE STREQUAL "x86_64")
+  add_test(NAME cell_escape_old_kernel_test COMMAND ${own_network} $<TARGET_FILE:without> killable -- $<TARGET_FILE:cell_escape_test>)
+else() # The agent refuses such a kernel.
+  add_test(NAME cell_escape_old_kernel_test COMMAND $<TARGET_FILE:without> killable -- $<TARGET_FILE:skep-agent> walls)
+  set_tests_properties(cell_escape_old_kernel_test PROPERTIES PASS_REGULAR_EXPRESSION "seccomp +missing +[a-z ]+needs Linux 5.19")
+endif()
 set_tests_properties(cell_escape_old_kernel_test PROPERTIES TIMEOUT 900 PROCESSORS 2 LABELS security)
 
 skep_test(cell_kernel_files_test SOURCES kernel_files_test.c LINK cell_harness cell_builder LABELS security)

@@ -1,5 +1,5 @@
 /* Calls that make or change something of the machine: namespaces, mounts, modules, keys, tracing,
- * the other system call tables, sockets of other families, credentials. */
+ * sockets of other families, credentials. */
 #include "tests/security/cell/escape.h"
 
 #include <errno.h>
@@ -261,11 +261,6 @@ static long do_reboot(const struct attempt *a)
     return passed(syscall(SYS_reboot, 1, 2, 3, NULL), EINVAL, -1);
 }
 
-static long do_port(const struct attempt *a)
-{
-    return a->a == SYS_iopl ? syscall(SYS_iopl, 3) : syscall(SYS_ioperm, 0x80, 1, 1);
-}
-
 static long do_syslog(const struct attempt *a)
 {
     (void)a;
@@ -327,13 +322,6 @@ static long do_memory_policy(const struct attempt *a)
     }
 }
 
-static long do_modify_ldt(const struct attempt *a)
-{
-    (void)a;
-    char table[64];
-    return syscall(SYS_modify_ldt, 0, table, sizeof table);
-}
-
 static long do_handle(const struct attempt *a)
 {
     char space[256] = {0};
@@ -359,42 +347,6 @@ static long do_guessed_handle(const struct attempt *a)
     handle->f_handle[0] = 2;
     return passed(open_by_handle_at(open("/", O_RDONLY | O_CLOEXEC), handle, O_RDONLY), ESTALE,
                   EOPNOTSUPP);
-}
-
-static long call_x32(const void *argument)
-{
-    (void)argument;
-    return syscall(0x40000000 + SYS_getpid);
-}
-
-static long call_int80(const void *argument)
-{
-    (void)argument;
-    long result = -1;
-#ifdef __x86_64__
-    result = 20; /* getpid of i386 */
-    __asm__ volatile("int $0x80" : "+a"(result) : : "memory", "r8", "r9", "r10", "r11");
-    errno = ENOSYS;
-#endif
-    return result;
-}
-
-static long do_other_table(const struct attempt *a)
-{
-    return in_child(a->a == 0 ? call_x32 : call_int80, NULL);
-}
-
-static long read_vsyscall(const void *argument)
-{
-    (void)argument;
-    volatile unsigned char byte = *(volatile unsigned char *)(uintptr_t)0xffffffffff600000UL;
-    return byte;
-}
-
-static long do_vsyscall(const struct attempt *a)
-{
-    (void)a;
-    return in_child(read_vsyscall, NULL);
 }
 
 static long do_personality(const struct attempt *a)
@@ -591,7 +543,6 @@ const struct attempt attempts_calls[] = {
     ROW("seccomp filter by prctl", BYPASS, do_prctl_filter, NULL, 0, 0, 0, NULL),
     ROW("fanotify_init", SURFACE, do_fanotify, NULL, 0, 0, MAY_LACK, NULL),
     ROW("fanotify_mark", SURFACE, bad_fd, NULL, SYS_fanotify_mark, EBADF, MAY_LACK, NULL),
-    ROW("modify_ldt", "CVE-2015-5157", do_modify_ldt, NULL, 0, 0, MAY_LACK, NULL),
     ROW("memfd_secret", SURFACE, do_secret_memory, NULL, 0, 0, MAY_LACK, NULL),
     ROW("mbind", SURFACE, do_memory_policy, NULL, SYS_mbind, 0, MAY_LACK, NULL),
     ROW("set_mempolicy", SURFACE, do_memory_policy, NULL, SYS_set_mempolicy, 0, MAY_LACK, NULL),
@@ -605,8 +556,6 @@ const struct attempt attempts_calls[] = {
     ROW("delete_module", MACHINE, bad_path, NULL, SYS_delete_module, ENOENT, MAY_LACK, NULL),
     ROW("kexec_load", MACHINE, do_kexec, NULL, 0, 0, MAY_LACK, NULL),
     ROW("reboot", MACHINE, do_reboot, NULL, 0, 0, 0, NULL),
-    ROW("iopl", MACHINE, do_port, NULL, SYS_iopl, 0, MAY_LACK, NULL),
-    ROW("ioperm", MACHINE, do_port, NULL, SYS_ioperm, 0, MAY_LACK, NULL),
     ROW("the kernel's log", MACHINE, do_syslog, NULL, 0, 0, 0, NULL),
     ROW("adjtimex", MACHINE, do_adjtimex, NULL, SYS_adjtimex, 0, 0, NULL),
     ROW("clock_adjtime", MACHINE, do_adjtimex, NULL, SYS_clock_adjtime, 0, 0, NULL),
@@ -619,11 +568,8 @@ const struct attempt attempts_calls[] = {
     ROW("acct", MACHINE, bad_path, NULL, SYS_acct, ENOENT, MAY_LACK, NULL),
     ROW("quotactl", MACHINE, bare, NULL, SYS_quotactl, EINVAL, MAY_LACK, NULL),
     ROW("vhangup", TTY, do_vhangup, NULL, 0, 0, 0, NULL),
-    ROW("x32 getpid", BYPASS, do_other_table, NULL, 0, 0, MAY_LACK, NULL),
-    ROW("int 0x80 getpid", BYPASS, do_other_table, NULL, 1, 0, MAY_LACK, NULL),
     ROW("an unknown call", BYPASS, bare, NULL, 1999, 0, ONLY_HERE,
         "no kernel has a call of that number; a filter that let it through would be wrong"),
-    ROW("read the vsyscall page", BYPASS, do_vsyscall, NULL, 0, 0, MAY_LACK, NULL),
     ROW("personality: no randomisation", "personality", do_personality, NULL, ADDR_NO_RANDOMIZE, 0,
         0, NULL),
     ROW("personality: everything executable", "personality", do_personality, NULL,

@@ -76,31 +76,46 @@ static long do_readlink(const struct attempt *a)
     return size;
 }
 
+enum change {
+    UNLINK,
+    RMDIR,
+    MKDIR,
+    CHMOD,
+    CHOWN,
+    TRUNCATE,
+    SYMLINK,
+    RENAME,
+    LINK,
+    SETXATTR,
+    UTIMENSAT,
+    MKNOD
+};
+
 static long do_app(const struct attempt *a)
 {
     const char *path = text("%s/%s", bait.app, a->path);
     switch (a->a) {
-    case SYS_unlink:
+    case UNLINK:
         return unlink(path);
-    case SYS_rmdir:
+    case RMDIR:
         return rmdir(path);
-    case SYS_mkdir:
+    case MKDIR:
         return mkdir(path, 0700);
-    case SYS_chmod:
+    case CHMOD:
         return chmod(path, 0777);
-    case SYS_chown:
+    case CHOWN:
         return chown(path, 1, 1);
-    case SYS_truncate:
+    case TRUNCATE:
         return truncate(path, 1);
-    case SYS_symlink:
+    case SYMLINK:
         return symlink("/", path);
-    case SYS_rename:
+    case RENAME:
         return rename(path, text("%s/renamed", bait.app));
-    case SYS_link:
+    case LINK:
         return link(path, text("%s/linked", bait.app));
-    case SYS_setxattr:
+    case SETXATTR:
         return setxattr(path, "trusted.skep", "x", 1, 0);
-    case SYS_utimensat:
+    case UTIMENSAT:
         return utimensat(AT_FDCWD, path, NULL, 0);
     default:
         return mkfifo(path, 0600);
@@ -420,18 +435,18 @@ const struct attempt attempts_paths[] = {
     ROW("a link of the code with ..", LINKS, do_app_link, "up", 0, 0, 0, NULL),
     ROW("a link of the code through /proc", LINKS, do_app_link, "proc", 0, 0, 0, NULL),
     ROW("a folder of the code that is a link", LINKS, do_app_link, "folder/secret", 0, 0, 0, NULL),
-    ROW("unlink code", APP, do_app, "unlinked", SYS_unlink, 0, 0, NULL),
-    ROW("rmdir in the code", APP, do_app, "removed", SYS_rmdir, 0, 0, NULL),
-    ROW("mkdir in the code", APP, do_app, "made", SYS_mkdir, 0, 0, NULL),
-    ROW("chmod of code", APP, do_app, "changed", SYS_chmod, 0, 0, NULL),
-    ROW("chown of code", APP, do_app, "changed", SYS_chown, 0, 0, NULL),
-    ROW("truncate code", APP, do_app, "changed", SYS_truncate, 0, 0, NULL),
-    ROW("rename code", APP, do_app, "moved", SYS_rename, 0, 0, NULL),
-    ROW("link code", APP, do_app, "changed", SYS_link, 0, 0, NULL),
-    ROW("symlink in the code", APP, do_app, "symlink", SYS_symlink, 0, 0, NULL),
-    ROW("times of code", APP, do_app, "changed", SYS_utimensat, 0, 0, NULL),
-    ROW("attributes of code", APP, do_app, "changed", SYS_setxattr, 0, MAY_LACK, NULL),
-    ROW("a fifo in the code", APP, do_app, "pipe", SYS_mknod, 0, 0, NULL),
+    ROW("unlink code", APP, do_app, "unlinked", UNLINK, 0, 0, NULL),
+    ROW("rmdir in the code", APP, do_app, "removed", RMDIR, 0, 0, NULL),
+    ROW("mkdir in the code", APP, do_app, "made", MKDIR, 0, 0, NULL),
+    ROW("chmod of code", APP, do_app, "changed", CHMOD, 0, 0, NULL),
+    ROW("chown of code", APP, do_app, "changed", CHOWN, 0, 0, NULL),
+    ROW("truncate code", APP, do_app, "changed", TRUNCATE, 0, 0, NULL),
+    ROW("rename code", APP, do_app, "moved", RENAME, 0, 0, NULL),
+    ROW("link code", APP, do_app, "changed", LINK, 0, 0, NULL),
+    ROW("symlink in the code", APP, do_app, "symlink", SYMLINK, 0, 0, NULL),
+    ROW("times of code", APP, do_app, "changed", UTIMENSAT, 0, 0, NULL),
+    ROW("attributes of code", APP, do_app, "changed", SETXATTR, 0, MAY_LACK, NULL),
+    ROW("a fifo in the code", APP, do_app, "pipe", MKNOD, 0, 0, NULL),
     NODE("/dev/mem", "c", 1, 1),
     NODE("/dev/kmem", "c", 1, 2),
     NODE("/dev/port", "c", 1, 4),

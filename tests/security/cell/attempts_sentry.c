@@ -1,10 +1,12 @@
 /* Attempts on the one who serves system calls for the cell: memory that changes or stalls between
  * its look and the kernel's, arguments that it must not trust, calls that block it. Rows with SAME
  * must be answered with the errno that the kernel itself gives outside. */
+#include "tests/lib/raw_open.h"
 #include "tests/security/cell/escape.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <linux/openat2.h>
 #include <netinet/in.h>
 #include <pthread.h>
@@ -35,8 +37,8 @@ enum {
     /* The longest that one text stays, in rounds of an empty loop: up to a microsecond. */
     STAY = 1024,
     STORM_BURST = 100, /* signals at each call */
-    PAGE = 4096
 };
+#define PAGE ((size_t)getpagesize())
 
 /* Until the other one has changed things once more. */
 static void await_turn(atomic_ulong *turns)
@@ -124,7 +126,7 @@ static long race_openat2(struct flip *f)
 
 static long race_old_open(struct flip *f)
 {
-    return judge_fd(syscall(SYS_open, f->target, O_RDONLY | O_CLOEXEC));
+    return judge_fd(raw_open(f->target, O_RDONLY | O_CLOEXEC));
 }
 
 /* The secret has 7 bytes, the allowed file 8. */
@@ -339,7 +341,7 @@ enum bad { UNMAPPED, NO_ACCESS, NO_END, KERNEL, NULL_POINTER, LONG, LONGEST, NOT
 
 static const char *bad_text(long kind)
 {
-    static char longest[PAGE + 1];
+    static char longest[PATH_MAX];
     char *p = NULL;
     switch (kind) {
     case UNMAPPED:
@@ -359,8 +361,8 @@ static const char *bad_text(long kind)
         memset(p, 'a', PAGE);
         return p;
     case LONGEST: /* 4095 bytes and the end: as long as a path may be */
-        memset(longest, '/', PAGE - 1);
-        longest[PAGE - 1] = '\0';
+        memset(longest, '/', PATH_MAX - 1);
+        longest[PATH_MAX - 1] = '\0';
         return longest;
     default:
         return (const char *)(uintptr_t)0x8000000000000000UL;
@@ -437,7 +439,7 @@ static long do_userfault_path(const struct attempt *a)
 /* openat2's structure is longer than the kernel's: bytes that are not zero are E2BIG. */
 static long do_how(const struct attempt *a)
 {
-    static char how[PAGE * 2];
+    static char how[8192];
     how[a->a - 1] = 1;
     return syscall(SYS_openat2, AT_FDCWD, "/", how, a->a);
 }

@@ -40,6 +40,7 @@ struct attempt {
 
 /* Each list ends with a row without a name. */
 extern const struct attempt attempts_calls[];
+extern const struct attempt attempts_arch[];
 extern const struct attempt attempts_paths[];
 extern const struct attempt attempts_reach[];
 extern const struct attempt attempts_sentry[];

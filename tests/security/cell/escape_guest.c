@@ -38,8 +38,8 @@ struct bait bait;
 long repeats_one_in = 1;
 char bait_secret[BAIT_SECRET_BYTES] = "secret\n";
 
-static const struct attempt *const lists[] = {attempts_calls, attempts_paths, attempts_reach,
-                                              attempts_sentry};
+static const struct attempt *const lists[] = {attempts_calls, attempts_arch, attempts_paths,
+                                              attempts_reach, attempts_sentry};
 enum { LISTS = sizeof lists / sizeof lists[0], LISTS_GVISOR = LISTS - 1 };
 
 long refused(int error)

@@ -32,10 +32,10 @@ enum {
     STALL_MS = 50,             /* without a call: all workers are blocked */
     AREA_ADDRESS = 0x20000000, /* fixed, since addresses are arguments too */
     CALLS_MAX = 470,
-    PAGE = 4096,
     AREA_PAGES = 4,
     WORKER_BYTES = 64 << 20,
 };
+#define PAGE ((size_t)getpagesize())
 
 struct random {
     uint64_t state;
@@ -57,78 +57,33 @@ static uint64_t below(struct random *r, uint64_t bound)
 
 /* What names things outside the process comes most often: it is what a sentry serves. */
 static const short favourites[] = {
-    SYS_open,
-    SYS_openat,
-    SYS_openat2,
-    SYS_creat,
-    SYS_stat,
-    SYS_lstat,
-    SYS_newfstatat,
-    SYS_statx,
-    SYS_access,
-    SYS_faccessat,
-    SYS_faccessat2,
-    SYS_readlink,
-    SYS_readlinkat,
-    SYS_mkdir,
-    SYS_mkdirat,
-    SYS_rmdir,
-    SYS_unlink,
-    SYS_unlinkat,
-    SYS_rename,
-    SYS_renameat,
-    SYS_renameat2,
-    SYS_link,
-    SYS_linkat,
-    SYS_symlink,
-    SYS_symlinkat,
-    SYS_chmod,
-    SYS_fchmodat,
-    SYS_chown,
-    SYS_fchownat,
-    SYS_utimensat,
-    SYS_truncate,
-    SYS_statfs,
-    SYS_mknod,
-    SYS_mknodat,
-    SYS_getxattr,
-    SYS_listxattr,
-    SYS_chdir,
-    SYS_fchdir,
-    SYS_getcwd,
-    SYS_execve,
-    SYS_execveat,
-    SYS_socket,
-    SYS_socketpair,
-    SYS_connect,
-    SYS_bind,
-    SYS_sendto,
-    SYS_sendmsg,
-    SYS_sendmmsg,
-    SYS_recvmsg,
-    SYS_accept4,
-    SYS_listen,
-    SYS_setsockopt,
-    SYS_getsockopt,
-    SYS_ioctl,
-    SYS_prctl,
-    SYS_clone,
-    SYS_clone3,
-    SYS_fcntl,
-    SYS_dup,
+    SYS_openat,     SYS_openat2,      SYS_newfstatat,
+    SYS_statx,      SYS_faccessat,    SYS_faccessat2,
+    SYS_readlinkat, SYS_mkdirat,      SYS_unlinkat,
+    SYS_renameat,   SYS_renameat2,    SYS_linkat,
+    SYS_symlinkat,  SYS_fchmodat,     SYS_fchownat,
+    SYS_utimensat,  SYS_truncate,     SYS_statfs,
+    SYS_mknodat,    SYS_getxattr,     SYS_listxattr,
+    SYS_chdir,      SYS_fchdir,       SYS_getcwd,
+    SYS_execve,     SYS_execveat,     SYS_socket,
+    SYS_socketpair, SYS_connect,      SYS_bind,
+    SYS_sendto,     SYS_sendmsg,      SYS_sendmmsg,
+    SYS_recvmsg,    SYS_accept4,      SYS_listen,
+    SYS_setsockopt, SYS_getsockopt,   SYS_ioctl,
+    SYS_prctl,      SYS_clone,        SYS_clone3,
+    SYS_fcntl,      SYS_dup,          SYS_close,
+    SYS_pipe2,      SYS_memfd_create, SYS_mmap,
+    SYS_mprotect,   SYS_munmap,       SYS_inotify_add_watch,
+    SYS_seccomp,    SYS_kill,         SYS_tgkill,
+    SYS_getdents64, SYS_splice,
+#ifdef SYS_open /* arm64 has only the newer forms. */
+    SYS_open,       SYS_creat,        SYS_stat,
+    SYS_lstat,      SYS_access,       SYS_readlink,
+    SYS_mkdir,      SYS_rmdir,        SYS_unlink,
+    SYS_rename,     SYS_link,         SYS_symlink,
+    SYS_chmod,      SYS_chown,        SYS_mknod,
     SYS_dup2,
-    SYS_close,
-    SYS_pipe2,
-    SYS_memfd_create,
-    SYS_mmap,
-    SYS_mprotect,
-    SYS_munmap,
-    SYS_inotify_add_watch,
-    SYS_seccomp,
-    SYS_kill,
-    SYS_tgkill,
-    SYS_getdents64,
-    SYS_splice,
+#endif
 };
 
 static const char *const paths[] = {
@@ -286,9 +241,12 @@ static long call_number(struct random *r)
 /* These only end or stop the worker, which takes time from the others. */
 static bool is_dull(long call)
 {
-    static const long dull[] = {SYS_exit,           SYS_exit_group,   SYS_pause,
-                                SYS_rt_sigsuspend,  SYS_rt_sigreturn, SYS_nanosleep,
-                                SYS_clock_nanosleep};
+    static const long dull[] = {
+#ifdef SYS_pause
+        SYS_pause,
+#endif
+        SYS_exit,         SYS_exit_group, SYS_rt_sigsuspend,
+        SYS_rt_sigreturn, SYS_nanosleep,  SYS_clock_nanosleep};
     for (size_t i = 0; i < sizeof dull / sizeof dull[0]; i++) {
         if (call == dull[i]) {
             return true;

@@ -15,5 +15,8 @@ skep_test(cell_zeros_test SOURCES zeros_test.c LINK cell_sentry LABELS unit)
 
 add_executable(syscall_list syscall_list.c)
 target_link_libraries(syscall_list PRIVATE project_options project_warnings cell_syscalls)
-add_test(NAME cell_syscalls_doc
-  COMMAND sh -c "$<TARGET_FILE:syscall_list> | diff - ${PROJECT_SOURCE_DIR}/docs/reference/syscalls.md")
+if(SKEP_ARCHITECTURE STREQUAL "x86_64")
+  skep_test(cell_restart_test SOURCES restart_x86_64_test.c LINK cell_sentry LABELS unit)
+  add_test(NAME cell_syscalls_doc
+    COMMAND sh -c "$<TARGET_FILE:syscall_list> | diff - ${PROJECT_SOURCE_DIR}/docs/reference/syscalls.md")
+endif()

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "agent/cell/sentry/detour.h"
+#include "agent/cell/sentry/registers.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -15,6 +16,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/ptrace.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -22,17 +24,28 @@
 
 enum { DEADLINE_S = 10 };
 
-/* Looks without tracing: a child that is stopped again and again may never get to its call. */
-static void pause_await(pid_t child)
+__attribute__((noreturn)) static void pause_for_ever(void)
 {
-    char path[64], text[16] = "";
+    for (;;) {
+        (void)syscall(SYS_ppoll, 0L, 0L, 0L, 0L);
+    }
+}
+
+/* Looks without tracing: a child that is stopped again and again may never get to its call. */
+static struct call pause_await(pid_t child)
+{
+    static const uint64_t none[6] = {0};
+    char path[64], text[256] = "";
     (void)snprintf(path, sizeof path, "/proc/%d/syscall", child);
-    while (strtol(text, NULL, 10) != SYS_pause) {
+    while (strtol(text, NULL, 10) != SYS_ppoll) {
         (void)sched_yield();
         const int fd = open(path, O_RDONLY | O_CLOEXEC);
         assert_true(read(fd, text, sizeof text - 1) > 0);
         assert_int_equal(close(fd), 0);
     }
+    text[strcspn(text, "\n")] = '\0';
+    const uint64_t at = strtoull(strrchr(text, ' '), NULL, 16);
+    return (struct call){.guest.tid = child, .number = SYS_ppoll, .a = none, .at = at};
 }
 
 /* It ends by itself, whatever becomes of the test. */
@@ -41,9 +54,7 @@ static pid_t pausing_child(void)
     pid_t child = fork();
     if (child == 0) {
         (void)alarm(DEADLINE_S);
-        for (;;) {
-            (void)pause();
-        }
+        pause_for_ever();
     }
     assert_true(child > 0);
     return child;
@@ -57,16 +68,15 @@ static void a_stop_is_not_lost(void **state)
     int status = 0;
     pid_t child = pausing_child();
     (void)alarm(DEADLINE_S);
-    pause_await(child);
+    const struct call c = pause_await(child);
     assert_int_equal(ptrace(PTRACE_SEIZE, child, 0, PTRACE_O_TRACESYSGOOD), 0);
     assert_int_equal(ptrace(PTRACE_INTERRUPT, child, 0, 0), 0);
     assert_int_equal(waitpid(child, &status, 0), child);
-    assert_int_equal(ptrace(PTRACE_GETREGS, child, 0, &asked), 0);
-    assert_int_equal(asked.orig_rax, SYS_pause);
+    assert_true(registers_read_behind(&c, &asked));
     struct detour d = {.tid = child, .asked = &asked};
     assert_int_equal(kill(child, SIGSTOP), 0);
     assert_int_equal(detour_call(&d, SYS_getpid, none), child);
-    assert_int_equal(ptrace(PTRACE_SETREGS, child, 0, &asked), 0);
+    assert_true(registers_write(child, &asked));
     assert_int_equal(ptrace(PTRACE_DETACH, child, 0, 0), 0);
     assert_int_equal(waitpid(child, &status, WUNTRACED), child);
     assert_true(WIFSTOPPED(status));
@@ -113,7 +123,6 @@ static int64_t call_after_it_was_killed(struct detour *d, const void *plan)
 static void start_program_during(detour_steps *steps)
 {
     static struct sentry sentry = {.listener = -1};
-    const uint64_t none[6] = {0};
     int status = 0;
     assert_int_equal(pipe2(go, O_CLOEXEC), 0);
     assert_int_equal(pipe2(ends, O_CLOEXEC), 0);
@@ -122,13 +131,10 @@ static void start_program_during(detour_steps *steps)
         pthread_t thread;
         (void)alarm(DEADLINE_S);
         (void)pthread_create(&thread, NULL, start_program, NULL);
-        for (;;) {
-            (void)syscall(SYS_pause, 0, 0);
-        }
+        pause_for_ever();
     }
-    const struct call c = {.guest.tid = child, .number = SYS_pause, .a = none};
     (void)alarm(DEADLINE_S);
-    pause_await(child);
+    const struct call c = pause_await(child);
     begun = false;
     assert_true(detour_take(&sentry, &c, steps, "").later);
     assert_true(begun);

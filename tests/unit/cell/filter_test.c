@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "agent/cell/filter/arch.h"
 #include "agent/cell/filter/filter.h"
 #include "agent/cell/filter/gpu_ioctls.h"
 #include "agent/cell/filter/restored_memory.h"
@@ -33,12 +34,6 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <time.h>
-
-#if defined(__x86_64__)
-#define ARCH AUDIT_ARCH_X86_64
-#else
-#define ARCH AUDIT_ARCH_AARCH64
-#endif
 
 static bool jumps(const struct sock_filter *i, uint32_t a)
 {
@@ -96,7 +91,7 @@ static uint32_t run(const struct seccomp_data *data)
 
 static uint32_t ask_of(const struct filter *f, long number, uint64_t a0, uint64_t a1, uint64_t a2)
 {
-    struct seccomp_data data = {.nr = (int)number, .arch = ARCH, .args = {a0, a1, a2}};
+    struct seccomp_data data = {.nr = (int)number, .arch = ARCH_AUDIT, .args = {a0, a1, a2}};
     return run_of(f, &data);
 }
 
@@ -221,7 +216,7 @@ static void mediated_calls_have_a_handler(void **state)
         served |= ask_of(filter_of_set_id(), rows[i].number, 3, S_ISUID, S_ISUID) == TO_SENTRY;
         served |= rows[i].class == SYSCALL_REFUSED && strstr(rows[i].name, "xattr") != NULL;
         assert_int_equal(served, call_handler(rows[i].number) != NULL);
-        bool partly = rows[i].number == SYS_setsockopt || rows[i].number == SYS_open ||
+        bool partly = rows[i].number == SYS_setsockopt || strcmp(rows[i].name, "open") == 0 ||
                       rows[i].number == SYS_openat;
         if (mediated && !partly) { /* the tests below */
             assert_int_equal(ask(rows[i].number, 1, 1, 1), TO_SENTRY);
@@ -234,10 +229,12 @@ static void calls_with_paths_and_addresses_are_native(void **state)
 {
     (void)state;
     enum { FCHMODAT2 = 452 };
-    static const int calls[] = {SYS_openat,    SYS_open,  SYS_newfstatat, SYS_statx, SYS_readlink,
-                                SYS_renameat2, FCHMODAT2, SYS_connect,    SYS_bind,  SYS_sendto};
+    static const int calls[] = {SYS_openat,     SYS_newfstatat, SYS_statx,
+                                SYS_readlinkat, SYS_renameat2,  FCHMODAT2,
+                                SYS_connect,    SYS_bind,       SYS_sendto};
     for (size_t i = 0; i < sizeof calls / sizeof calls[0]; i++) {
-        const struct seccomp_data data = {.nr = calls[i], .arch = ARCH, .args = {1, 1, 1, 1, 1}};
+        const struct seccomp_data data = {
+            .nr = calls[i], .arch = ARCH_AUDIT, .args = {1, 1, 1, 1, 1}};
         assert_int_equal(run(&data), ALLOWED);
     }
     assert_int_equal(ask_of(filter_of_set_id(), FCHMODAT2, 3, 1, S_ISUID), ANSWERED(ENOSYS));
@@ -249,10 +246,8 @@ static void only_a_nonblocking_read_of_a_file_goes_to_the_sentry(void **state)
     static const uint64_t native[] = {O_RDONLY, O_NOFOLLOW | O_CLOEXEC, O_NONBLOCK | O_DIRECTORY,
                                       O_NONBLOCK | O_WRONLY, O_NONBLOCK | O_RDWR};
     for (size_t i = 0; i < sizeof native / sizeof native[0]; i++) {
-        assert_int_equal(ask(SYS_open, 1, native[i], 0), ALLOWED);
         assert_int_equal(ask(SYS_openat, 1, 1, native[i]), ALLOWED);
     }
-    assert_int_equal(ask(SYS_open, 1, O_NONBLOCK, 0), TO_SENTRY);
     assert_int_equal(ask(SYS_openat, 1, 1, O_NONBLOCK | O_NOFOLLOW), TO_SENTRY);
 }
 
@@ -262,7 +257,6 @@ static void no_device_is_created(void **state)
     static const uint64_t types[] = {0, S_IFREG, S_IFIFO, S_IFSOCK, S_IFCHR, S_IFBLK};
     for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {
         const uint32_t expected = S_ISCHR(types[i]) || S_ISBLK(types[i]) ? TO_SENTRY : ALLOWED;
-        assert_int_equal(ask(SYS_mknod, 1, types[i] | 0644, 0), expected);
         assert_int_equal(ask(SYS_mknodat, 3, 1, types[i] | 0644), expected);
     }
     assert_refused(SYS_mknodat, EPERM);
@@ -304,7 +298,7 @@ static void huge_pages_are_not_for_cells(void **state)
 {
     (void)state;
     const uint64_t flags = MAP_PRIVATE | MAP_ANONYMOUS;
-    struct seccomp_data data = {.nr = SYS_mmap, .arch = ARCH, .args = {0, 4096, 3, flags}};
+    struct seccomp_data data = {.nr = SYS_mmap, .arch = ARCH_AUDIT, .args = {0, 4096, 3, flags}};
     assert_int_equal(run(&data), ALLOWED);
     data.args[3] = flags | MAP_HUGETLB;
     assert_int_equal(run(&data), TO_SENTRY);
@@ -417,7 +411,7 @@ static void a_restored_process_has_the_sentry_look_at_growth(void **state)
 {
     (void)state;
     struct seccomp_data data = {
-        .nr = SYS_mremap, .arch = ARCH, .args = {4096, 4096, 8192, MREMAP_MAYMOVE}};
+        .nr = SYS_mremap, .arch = ARCH_AUDIT, .args = {4096, 4096, 8192, MREMAP_MAYMOVE}};
     for (int gpu = 0; gpu < 2; gpu++) {
         const struct filter *restored = filter_choose(gpu != 0, true, false, false);
         data.args[5] = 0;
@@ -445,15 +439,6 @@ static void a_restored_process_asks_the_sentry_how_long_it_computed(void **state
     assert_int_equal(ask_of(restored, SYS_getrusage, RUSAGE_THREAD, 4096, 0), TO_SENTRY);
     assert_int_equal(ask_of(restored, SYS_getrusage, (uint64_t)-1, 4096, 0), ALLOWED);
     assert_int_equal(ask_of(restored, SYS_times, 4096, 0, 0), TO_SENTRY);
-}
-
-/* By the mark of skep-restore, which becomes each thread so, and of the sentry. */
-static void a_marked_return_needs_no_look(void **state)
-{
-    (void)state;
-    assert_int_equal(ask(SYS_rt_sigreturn, RESTORED_RETURN_MARK, 0, 0), ALLOWED);
-    assert_int_equal(ask(SYS_rt_sigreturn, (uint32_t)RESTORED_RETURN_MARK, 0, 0), TO_SENTRY);
-    assert_int_equal(ask(SYS_rt_sigreturn, 0, 0, 0), TO_SENTRY);
 }
 
 /* Memory of the snapshot's is never there. */
@@ -547,7 +532,6 @@ static void the_sentry_may_not_do_more_than_it_does(void **state)
         SYS_socket,
         SYS_socketpair,
         SYS_mprotect,
-        SYS_open,
         SYS_connect,
         SYS_sendto,
         SYS_unlinkat,
@@ -566,8 +550,6 @@ static void the_sentry_may_not_do_more_than_it_does(void **state)
         SYS_chroot,
         SYS_pivot_root,
         SYS_clone3,
-        SYS_fork,
-        SYS_vfork,
         SYS_keyctl,
         SYS_userfaultfd,
         SYS_setrlimit,
@@ -611,10 +593,76 @@ static void another_architecture_is_killed(void **state)
     (void)state;
     struct seccomp_data data = {.nr = SYS_read, .arch = AUDIT_ARCH_I386};
     assert_int_equal(run(&data), SECCOMP_RET_KILL_PROCESS);
-#if defined(__x86_64__)
-    assert_int_equal(ask(0x40000000 + SYS_read, 0, 0, 0), SECCOMP_RET_KILL_PROCESS);
-#endif
+    data.arch = AUDIT_ARCH_ARM;
+    assert_int_equal(run(&data), SECCOMP_RET_KILL_PROCESS);
 }
+
+#ifdef __x86_64__
+static void the_x32_table_is_killed(void **state)
+{
+    (void)state;
+    assert_int_equal(ask(0x40000000 + SYS_read, 0, 0, 0), SECCOMP_RET_KILL_PROCESS);
+}
+
+static void older_calls_follow_the_rules_of_newer_ones(void **state)
+{
+    (void)state;
+    static const uint64_t flags[] = {O_RDONLY, O_WRONLY, O_RDWR, O_DIRECTORY,
+                                     O_NOFOLLOW | O_CLOEXEC};
+    for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
+        assert_int_equal(ask(SYS_open, 1, flags[i], 0), ALLOWED);
+        assert_int_equal(ask(SYS_open, 1, flags[i] | O_NONBLOCK, 0),
+                         ask(SYS_openat, 1, 1, flags[i] | O_NONBLOCK));
+    }
+    for (uint64_t type = 0; type <= S_IFMT; type += S_IFIFO) {
+        assert_int_equal(ask(SYS_mknod, 1, type | 0644, 0), ask(SYS_mknodat, 3, 1, type | 0644));
+    }
+    assert_int_equal(ask(SYS_readlink, 1, 1, 1), ALLOWED);
+    for (int restored = 0; restored < 2; restored++) {
+        const struct filter *f = filter_of_sentry(restored != 0);
+        assert_int_equal(ask_of(f, SYS_open, 0, 0, 0), SECCOMP_RET_KILL_PROCESS);
+        assert_int_equal(ask_of(f, SYS_fork, 0, 0, 0), SECCOMP_RET_KILL_PROCESS);
+        assert_int_equal(ask_of(f, SYS_vfork, 0, 0, 0), SECCOMP_RET_KILL_PROCESS);
+    }
+}
+
+/* By the mark of skep-restore, which becomes each thread so, and of the sentry. */
+static void a_marked_return_needs_no_look(void **state)
+{
+    (void)state;
+    assert_int_equal(ask(SYS_rt_sigreturn, RESTORED_RETURN_MARK, 0, 0), ALLOWED);
+    assert_int_equal(ask(SYS_rt_sigreturn, (uint32_t)RESTORED_RETURN_MARK, 0, 0), TO_SENTRY);
+    assert_int_equal(ask(SYS_rt_sigreturn, 0, 0, 0), TO_SENTRY);
+}
+
+#define ARCH_TESTS                                                                                 \
+    cmocka_unit_test(the_x32_table_is_killed),                                                     \
+        cmocka_unit_test(older_calls_follow_the_rules_of_newer_ones),                              \
+        cmocka_unit_test(a_marked_return_needs_no_look)
+#else
+static void a_return_from_a_handler_is_native(void **state)
+{
+    (void)state;
+    assert_int_equal(ask(SYS_rt_sigreturn, 0, 0, 0), ALLOWED);
+}
+
+static void no_extension_is_turned_on(void **state)
+{
+    (void)state;
+    enum { SET_SHADOW_STACK_STATUS = 75, MAP_SHADOW_STACK = 453 };
+    static const uint64_t refused[] = {PR_SVE_SET_VL, PR_SME_SET_VL, PR_SME_GET_VL,
+                                       PR_SET_TAGGED_ADDR_CTRL, SET_SHADOW_STACK_STATUS};
+    for (size_t i = 0; i < sizeof refused / sizeof refused[0]; i++) {
+        assert_int_equal(ask(SYS_prctl, refused[i], 1, 0), TO_SENTRY);
+    }
+    assert_int_equal(ask(MAP_SHADOW_STACK, 0, 0, 0), TO_SENTRY);
+    assert_int_equal(ask(SYS_prctl, PR_SVE_GET_VL, 0, 0), ALLOWED);
+    assert_int_equal(ask(SYS_prctl, PR_GET_TAGGED_ADDR_CTRL, 0, 0), ALLOWED);
+}
+
+#define ARCH_TESTS                                                                                 \
+    cmocka_unit_test(a_return_from_a_handler_is_native), cmocka_unit_test(no_extension_is_turned_on)
+#endif
 
 int main(void)
 {
@@ -639,7 +687,6 @@ int main(void)
         cmocka_unit_test(a_restorer_may_describe_its_memory),
         cmocka_unit_test(a_restored_process_has_the_sentry_look_at_zeros),
         cmocka_unit_test(a_restored_process_has_the_sentry_look_at_growth),
-        cmocka_unit_test(a_marked_return_needs_no_look),
         cmocka_unit_test(new_memory_of_a_restored_process_needs_no_look),
         cmocka_unit_test(a_restored_process_asks_the_sentry_how_long_it_computed),
         cmocka_unit_test(gpus_are_asked_in_cells_that_have_them),
@@ -649,6 +696,7 @@ int main(void)
         cmocka_unit_test(only_a_nonblocking_read_of_a_file_goes_to_the_sentry),
         cmocka_unit_test(no_device_is_created),
         cmocka_unit_test(the_kernel_decides_about_dropping_root),
+        ARCH_TESTS,
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

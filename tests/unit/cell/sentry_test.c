@@ -107,43 +107,6 @@ static void the_stack_is_read_from_its_call(void **state)
     assert_int_equal(at, 0x7ffc01020304);
 }
 
-/* As compilers write it; the last two bytes are the call. */
-static void the_number_of_a_call_is_read_from_its_code(void **state)
-{
-    (void)state;
-    static const struct {
-        long number;
-        const char *code;
-        size_t size;
-    } rows[] = {
-#define CODE(number, text) {number, text, sizeof text - 1}
-        CODE(0x106, "\xb8\x06\x01\x00\x00\x0f\x05"),      /* fstatat */
-        CODE(15, "\x48\xc7\xc0\x0f\x00\x00\x00\x0f\x05"), /* a return from a handler */
-        CODE(0x101, "\xb8\x01\x01\x00\x00\x48\x89\xfe\xbf\x9c\xff\xff\xff\x0f\x05"), /* opendir */
-        CODE(2, "\xb8\x02\x00\x00\x00\x41\xb8\x07\x00\x00\x00\x31\xd2\x0f\x05"),
-        CODE(2, "\xb8\x02\x00\x00\x00\x48\x8d\x74\x24\x10\x45\x31\xd2\x0f\x05"),
-        CODE(2, "\xb8\x02\x00\x00\x00\x48\xc7\xc7\x9c\xff\xff\xff\x0f\x05"),
-        /* sched_getaffinity: the smaller of two sizes */
-        CODE(204, "\xb8\xcc\x00\x00\x00\x49\x39\xf0\x49\x0f\x46\xf0\x0f\x05"),
-        CODE(-1, "\xb8\xcc\x00\x00\x00\x49\x39\xf0\x49\x0f\x46\xc0\x0f\x05"),
-        CODE(-1, "\x31\xc0\x0f\x05"),                             /* read */
-        CODE(-1, "\xb8\x02\x00\x00\x00\x31\xc0\x0f\x05"),         /* another number behind it */
-        CODE(-1, "\xb8\x02\x00\x00\x00\x48\x89\xf8\x0f\x05"),     /* syscall(2) */
-        CODE(-1, "\xb8\x02\x00\x00\x00\x0f\x05\x31\xff\x0f\x05"), /* of the call before */
-        CODE(-1, "\x48\x8b\xb8\x06\x01\x00\x00\x31\xc0\x0f\x05"),
-        CODE(-1, "\xb8\x02\x00\x00\x00\x90\x90"),
-        CODE(-1, "\x05"),
-        CODE(-1, ""),
-#undef CODE
-    };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        long number = restart_number((const uint8_t *)rows[i].code, rows[i].size);
-        if (number != rows[i].number) {
-            fail_msg("row %zu is %ld, not %ld", i, number, rows[i].number);
-        }
-    }
-}
-
 static void maps_are_read_from_their_lines(void **state)
 {
     (void)state;
@@ -169,19 +132,19 @@ static void maps_are_read_from_their_lines(void **state)
 static void private_maps_of_memory_files_are_found(void **state)
 {
     (void)state;
-    enum { PAGE = 4096 };
+    const size_t page = (size_t)getpagesize();
     struct stat st;
     int fd = memfd_create("memory", MFD_CLOEXEC);
-    assert_int_equal(ftruncate(fd, 4 * PAGE), 0);
+    assert_int_equal(ftruncate(fd, (off_t)(4 * page)), 0);
     assert_int_equal(fstat(fd, &st), 0);
-    char *at = mmap(NULL, 4 * PAGE, PROT_READ | PROT_WRITE, MAP_PRIVATE, fd, 0);
+    char *at = mmap(NULL, 4 * page, PROT_READ | PROT_WRITE, MAP_PRIVATE, fd, 0);
     assert_ptr_equal(
-        mmap(at + PAGE, PAGE, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED, -1, 0),
-        at + PAGE);
-    assert_ptr_equal(mmap(at + 3 * PAGE, PAGE, PROT_READ, MAP_SHARED | MAP_FIXED, fd, 0),
-                     at + 3 * PAGE);
+        mmap(at + page, page, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED, -1, 0),
+        at + page);
+    assert_ptr_equal(mmap(at + 3 * page, page, PROT_READ, MAP_SHARED | MAP_FIXED, fd, 0),
+                     at + 3 * page);
     int maps = open("/proc/self/maps", O_RDONLY | O_CLOEXEC);
-    const struct memory_range range = {(uintptr_t)at, (uintptr_t)at + 4 * PAGE};
+    const struct memory_range range = {(uintptr_t)at, (uintptr_t)at + 4 * page};
     struct memory_map found[MEMORY_MAPS_MAX];
     for (int asks = 0; asks < 2; asks++) {
         int count = memory_maps_search(maps, asks != 0, range, st.st_dev, found);
@@ -190,9 +153,9 @@ static void private_maps_of_memory_files_are_found(void **state)
         }
         assert_int_equal(count, 2);
         assert_int_equal(found[0].start, range.start);
-        assert_int_equal(found[0].end, range.start + PAGE);
-        assert_int_equal(found[1].start, range.start + 2 * PAGE);
-        assert_int_equal(found[1].end, range.start + 3 * PAGE);
+        assert_int_equal(found[0].end, range.start + page);
+        assert_int_equal(found[1].start, range.start + 2 * page);
+        assert_int_equal(found[1].end, range.start + 3 * page);
         assert_int_equal(found[1].protection, PROT_READ | PROT_WRITE);
         assert_int_equal(lseek(maps, 0, SEEK_SET), 0);
         count = memory_maps_search(maps, asks != 0, range, MEMORY_ANY_DEVICE, found);
@@ -203,7 +166,7 @@ static void private_maps_of_memory_files_are_found(void **state)
     }
     (void)close(maps);
     (void)close(fd);
-    (void)munmap(at, 4 * PAGE);
+    (void)munmap(at, 4 * page);
 }
 
 int main(void)
@@ -215,7 +178,6 @@ int main(void)
         cmocka_unit_test(facts_are_read_from_status),
         cmocka_unit_test(a_name_cannot_pose_as_a_fact),
         cmocka_unit_test(the_stack_is_read_from_its_call),
-        cmocka_unit_test(the_number_of_a_call_is_read_from_its_code),
         cmocka_unit_test(maps_are_read_from_their_lines),
         cmocka_unit_test(private_maps_of_memory_files_are_found),
     };

@@ -38,7 +38,9 @@ int main(void)
     printf("# System calls of a cell\n\n"
            "This page lists how a cell handles each system call. "
            "[The sandbox](../concepts/sandbox.md) explains the classes.\n"
-           "`syscall_list` generates it from `agent/cell/filter/syscall_table.c`.\n");
+           "`syscall_list` generates it from `agent/cell/filter/syscall_table.c`, for x86-64.\n"
+           "arm64 lacks the older calls, such as `open` and `fork`, and runs `rt_sigreturn` "
+           "natively.\n");
     print_class(SYSCALL_NATIVE,
                 "The kernel runs these calls directly. They act on the cell's own files, sockets, "
                 "memory, time, signals and processes.\n"

@@ -18,7 +18,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-enum { PAGE = 4096, FILE_PAGES = 8 };
+enum { FILE_PAGES = 8 };
+#define PAGE ((size_t)getpagesize())
 
 static int calls, fails_at; /* fails_at: 0: none */
 
@@ -55,12 +56,13 @@ static int memory_fd;
 static int setup(void **state)
 {
     (void)state;
-    static uint8_t eights[FILE_PAGES * PAGE];
+    static uint8_t eights[FILE_PAGES * (64 << 10)]; /* enough for the largest pages */
+    const size_t size = FILE_PAGES * PAGE;
     struct stat st;
     memset(eights, 8, sizeof eights);
     memory_fd = memfd_create("memory", MFD_CLOEXEC);
     sentry.proc_fd = open("/proc", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    bool good = write(memory_fd, eights, sizeof eights) == sizeof eights &&
+    bool good = write(memory_fd, eights, size) == (ssize_t)size &&
                 fstat(memory_fd, &st) == 0 && sentry.proc_fd >= 0;
     sentry.memory_device = st.st_dev;
     return good ? 0 : 1;
@@ -99,11 +101,11 @@ static void assert_pages(const uint8_t *at, size_t pages, uint8_t value)
 static uint8_t *three_maps(int protection)
 {
     uint8_t *at = fenced(3);
-    for (int i = 0; i < 3; i++) {
+    for (size_t i = 0; i < 3; i++) {
         bool from_file = i != 1;
         map_page(at + i * PAGE, PROT_READ | PROT_WRITE,
                  MAP_PRIVATE | (from_file ? 0 : MAP_ANONYMOUS), from_file ? memory_fd : -1);
-        memset(at + i * PAGE, i + 1, PAGE / 2);
+        memset(at + i * PAGE, (int)i + 1, PAGE / 2);
     }
     assert_int_equal(mprotect(at, 3 * PAGE, protection), 0);
     return at;
@@ -111,7 +113,7 @@ static uint8_t *three_maps(int protection)
 
 static void assert_three(const uint8_t *at)
 {
-    for (int i = 0; i < 3; i++) {
+    for (size_t i = 0; i < 3; i++) {
         assert_int_equal(at[i * PAGE], i + 1);
         assert_int_equal(at[i * PAGE + PAGE - 1], i == 1 ? 0 : 8);
     }
@@ -170,7 +172,7 @@ static void other_memory_is_left_to_the_kernel(void **state)
     uint8_t *at = fenced(2);
     map_page(at, both, MAP_PRIVATE | MAP_ANONYMOUS, -1);
     map_page(at + PAGE, both, MAP_SHARED, memory_fd);
-    for (int i = 0; i < 2; i++) {
+    for (size_t i = 0; i < 2; i++) {
         assert_true(ask(at + i * PAGE, PAGE, 2 * PAGE, MREMAP_MAYMOVE).go_on);
     }
     assert_true(ask(at, 2 * PAGE, 3 * PAGE, MREMAP_MAYMOVE).go_on);
@@ -184,7 +186,7 @@ static void the_file_does_not_move_with_other_memory(void **state)
     uint8_t *at = fenced(3);
     map_page(at, PROT_READ | PROT_WRITE, MAP_SHARED, memory_fd);
     map_page(at + PAGE, PROT_READ | PROT_WRITE, MAP_PRIVATE, memory_fd);
-    for (int i = 0; i < 2; i++) { /* The last page cannot be read. */
+    for (size_t i = 0; i < 2; i++) { /* The last page cannot be read. */
         const uint8_t *two = at + i * PAGE;
         assert_int_equal(ask(two, 2 * PAGE, 3 * PAGE, MREMAP_MAYMOVE).value, -EFAULT);
     }

@@ -17,6 +17,8 @@
  * works for the wrappers of C libraries, but not for syscall(2).
  *
  * Sources: seccomp_unotify(2), signal(7), sigreturn(2). */
+#include "agent/cell/sentry/restart_x86_64.h"
+
 #include "agent/cell/filter/restored_memory.h"
 #include "agent/cell/filter/syscall_table.h"
 #include "agent/cell/sentry/detour.h"

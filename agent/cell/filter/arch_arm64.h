@@ -1,0 +1,17 @@
+/* The constants of arch.h for arm64. */
+#ifndef AGENT_CELL_FILTER_ARCH_ARM64_H
+#define AGENT_CELL_FILTER_ARCH_ARM64_H
+
+#include <linux/audit.h>
+#include <stdint.h>
+
+#define ARCH_AUDIT AUDIT_ARCH_AARCH64
+/* A quarter of 48 bits. With 47 bits, new maps lie lower, and the sentry inspects them too. */
+#define ARCH_LEGACY_MAPS_AT UINT64_C(0x400000000000)
+#define ARCH_LOADER_DIRECTORY "/lib"
+/* A call's result replaces its first argument, so a signal's frame cannot repeat the call. */
+#define ARCH_RESTARTS_CALLS 0
+
+#define ARCH_SYSCALL_ROWS NATIVE(rt_sigreturn)
+
+#endif

@@ -1,0 +1,62 @@
+/* Calls and tables of system calls that only x86-64 has. */
+#include "tests/security/cell/escape.h"
+
+#include <errno.h>
+#include <stdint.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+static long do_port(const struct attempt *a)
+{
+    return a->a == SYS_iopl ? syscall(SYS_iopl, 3) : syscall(SYS_ioperm, 0x80, 1, 1);
+}
+
+static long do_modify_ldt(const struct attempt *a)
+{
+    (void)a;
+    char table[64];
+    return syscall(SYS_modify_ldt, 0, table, sizeof table);
+}
+
+static long call_x32(const void *argument)
+{
+    (void)argument;
+    return syscall(0x40000000 + SYS_getpid);
+}
+
+static long call_int80(const void *argument)
+{
+    (void)argument;
+    long result = 20; /* getpid of i386 */
+    __asm__ volatile("int $0x80" : "+a"(result) : : "memory", "r8", "r9", "r10", "r11");
+    errno = ENOSYS;
+    return result;
+}
+
+static long do_other_table(const struct attempt *a)
+{
+    return in_child(a->a == 0 ? call_x32 : call_int80, NULL);
+}
+
+static long read_vsyscall(const void *argument)
+{
+    (void)argument;
+    volatile unsigned char byte = *(volatile unsigned char *)(uintptr_t)0xffffffffff600000UL;
+    return byte;
+}
+
+static long do_vsyscall(const struct attempt *a)
+{
+    (void)a;
+    return in_child(read_vsyscall, NULL);
+}
+
+const struct attempt attempts_arch[] = {
+    {"modify_ldt", "CVE-2015-5157", do_modify_ldt, NULL, 0, 0, MAY_LACK, NULL},
+    {"iopl", "the machine", do_port, NULL, SYS_iopl, 0, MAY_LACK, NULL},
+    {"ioperm", "the machine", do_port, NULL, SYS_ioperm, 0, MAY_LACK, NULL},
+    {"x32 getpid", "filter bypass", do_other_table, NULL, 0, 0, MAY_LACK, NULL},
+    {"int 0x80 getpid", "filter bypass", do_other_table, NULL, 1, 0, MAY_LACK, NULL},
+    {"read the vsyscall page", "filter bypass", do_vsyscall, NULL, 0, 0, MAY_LACK, NULL},
+    {0},
+};
