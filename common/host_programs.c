@@ -1,5 +1,7 @@
 #include "common/host_programs.h"
 
+#include "common/child_spawn.h"
+
 #include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -57,4 +59,16 @@ const char *host_mkfs_erofs(char out[PATH_MAX])
                    access(out, X_OK) == 0
                ? out
                : "mkfs.erofs";
+}
+
+const char *host_mkfs_erofs_block_option(const char *program)
+{
+    static const char option[] = "-b4096";
+    const char *const argv[] = {program, option, "--help", NULL};
+    const struct child_options silent = {.fds = {-1, -1, -1}, .count = 3};
+    pid_t pid;
+    if (!status_is_ok(child_spawn(program, argv, &silent, &pid, NULL))) {
+        return NULL;
+    }
+    return child_wait(pid) == 0 ? option : NULL;
 }

@@ -20,5 +20,8 @@ void host_python_version(char *out, size_t size);
 bool host_own_prefix(char out[PATH_MAX]);
 /* Returns the mkfs.erofs that came with this program, or else its name for a search of PATH. */
 const char *host_mkfs_erofs(char out[PATH_MAX]);
+/* Returns the option with which that mkfs.erofs writes blocks of 4 KiB, whatever the size of a
+ * page. NULL before erofs-utils 1.7, which has no such option. Runs the program, and blocks. */
+const char *host_mkfs_erofs_block_option(const char *program);
 
 #endif

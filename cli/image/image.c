@@ -259,9 +259,13 @@ static struct status file_take(struct image_built *b, const char *path, struct e
 static struct status pack(struct build *b, struct errmsg *msg)
 {
     char own[PATH_MAX];
-    const char *args[12] = {host_mkfs_erofs(own), "--quiet",   "-x-1", files_date, "-U",
+    const char *args[13] = {host_mkfs_erofs(own), "--quiet",   "-x-1", files_date, "-U",
                             erofs_uuid,           "--all-root"};
     size_t count = 7;
+    const char *block_option = host_mkfs_erofs_block_option(args[0]);
+    if (block_option != NULL) {
+        args[count++] = block_option;
+    }
     if (b->use != IMAGE_OF_LAYER) {
         args[count++] = "-Enoinline_data";
         args[count++] = "-Enosbcrc";
