@@ -191,7 +191,7 @@ static struct status archive_format(const struct cloud_init *c, struct buffer *o
         for (const char *at = c->build; *at != '\0'; at++) {
             TRY(*at == '+' ? buffer_printf(out, "%%2B") : buffer_append(out, at, 1));
         }
-        TRY(buffer_printf(out, "-linux-x86_64.tar.gz"));
+        TRY(buffer_printf(out, "-linux-'\"$(uname -m)\"'.tar.gz"));
     }
     const bool pinned = is_given(c->archive_sha256);
     return buffer_printf(out,

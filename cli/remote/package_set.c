@@ -294,7 +294,6 @@ static struct status source_open(struct package_set *p, const struct options *o,
     } else if (o->version != NULL) {
         p->source = SOURCE_HOSTS;
         (void)snprintf(p->version, sizeof p->version, "%s", o->version);
-        (void)snprintf(p->architecture, sizeof p->architecture, "x86_64");
     } else {
         TRY(own_open(p, msg));
     }

@@ -273,8 +273,9 @@ struct status remote_host_check(const struct remote_host *h, const struct packag
     if (!f->systemd) {
         return status_fail(msg, STATUS_FAILED, "was not booted with systemd");
     }
-    if (strcmp(architecture, p->architecture) != 0) {
-        return status_fail(msg, STATUS_FAILED, "is %s, but the packages are for %s", architecture,
+    if (p->source != SOURCE_HOSTS && strcmp(architecture, p->architecture) != 0) {
+        return status_fail(msg, STATUS_FAILED, "is %s, but %s for %s", architecture,
+                           p->source == SOURCE_DEBS ? "the packages are" : "the release is",
                            p->architecture);
     }
     TRY(p->source == SOURCE_DEBS ? status_ok() : archive_check(f, p, msg));

@@ -54,6 +54,15 @@ static void without_a_repository_the_script_only_joins(void **state)
     assert_true(script_has(&plain, "systemctl start --no-block skep-join.service\n"));
 }
 
+static void a_machine_takes_the_archive_of_its_architecture(void **state)
+{
+    (void)state;
+    const struct cloud_init directory = {
+        .token = good.token, .build = good.build, .archive_url = "https://example.com/"};
+    assert_true(script_has(
+        &directory, "url='https://example.com/skep-0.1.0%2B2-linux-'\"$(uname -m)\"'.tar.gz'\n"));
+}
+
 static void what_the_shell_would_interpret_is_refused(void **state)
 {
     (void)state;
@@ -104,6 +113,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_script_installs_the_build_from_the_signed_repository),
         cmocka_unit_test(without_a_repository_the_script_only_joins),
+        cmocka_unit_test(a_machine_takes_the_archive_of_its_architecture),
         cmocka_unit_test(what_the_shell_would_interpret_is_refused),
         cmocka_unit_test(only_a_public_key_is_read),
     };

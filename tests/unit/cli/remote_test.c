@@ -295,6 +295,28 @@ static void up_refuses_hosts_that_cannot_take_their_roles(void **state)
     refused(up_plan_host(host("h3"), &plan, &k, &packages, &msg), "port 7400");
 }
 
+static void a_host_takes_only_programs_of_its_architecture(void **state)
+{
+    (void)state;
+    hosts_add("h1", HOST_AGENT);
+    struct remote_host *h = host("h1");
+    (void)snprintf(h->facts.architecture, FACT_BYTES, "arm64");
+    (void)snprintf(h->facts.machine, FACT_BYTES, "aarch64");
+    (void)snprintf(h->facts.libc, FACT_BYTES, "glibc 2.36");
+    refused(remote_host_check(h, &packages, &msg), "is arm64, but the packages are for amd64");
+
+    struct package_set archive = {.source = SOURCE_ARCHIVE, .architecture = "x86_64", .present = 7};
+    refused(remote_host_check(h, &archive, &msg), "is aarch64, but the release is for x86_64");
+    (void)snprintf(archive.architecture, FACT_BYTES, "aarch64");
+    assert_true(status_is_ok(remote_host_check(h, &archive, &msg)));
+
+    struct package_set kept;
+    assert_true(status_is_ok(package_set_open(&kept, &(struct options){.version = "0.1.0"}, &msg)));
+    h->facts.kept_reads = 1;
+    assert_true(status_is_ok(remote_host_check(h, &kept, &msg)));
+    package_set_close(&kept);
+}
+
 static void up_gets_a_new_context_only_if_the_context_is_at_fault(void **state)
 {
     (void)state;
@@ -428,6 +450,7 @@ int main(void)
         T(up_finds_the_cluster_behind_a_new_first_host),
         T(up_repeats_an_interrupted_bootstrap_on_its_host),
         T(up_refuses_hosts_that_cannot_take_their_roles),
+        T(a_host_takes_only_programs_of_its_architecture),
         T(up_gets_a_new_context_only_if_the_context_is_at_fault),
         T(up_bars_what_an_operator_has_ended),
         T(an_upgrade_begins_with_what_is_down_and_ends_with_gateways),
