@@ -13,8 +13,8 @@ for name in bin sbin lib; do
 done
 # dpkg's records let deploy/build-archive.py name the package of each library.
 for file; do
-    # shellcheck disable=SC2016 # dpkg-deb fills it in
-    name=$(dpkg-deb --show --showformat '${binary:Package}' "$file")
+    name=$(dpkg-deb --field "$file" Package)
+    [ "$(dpkg-deb --field "$file" Multi-Arch)" != same ] || name+=:arm64
     dpkg-deb --fsys-tarfile "$file" |
         tar --extract --verbose --touch --keep-directory-symlink --directory "$root" --exclude ./usr/share/locale --exclude ./usr/share/man |
         sed 's|^\./$|/.|; s|^\./|/|; s|/$||' >"$root/var/lib/dpkg/info/$name.list"

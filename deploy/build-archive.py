@@ -1,9 +1,10 @@
 #!/usr/bin/python3
-"""Makes the release archive skep-VERSION-linux-x86_64.tar.gz and its checksum, for any Linux with glibc 2.34 or later.
+"""Makes the release archive skep-VERSION-linux-MACHINE.tar.gz and its checksum, for any Linux with glibc 2.34 or later.
 
 The programs are linked again from the build's objects, with the small libraries inside. glibc, OpenSSL, libcurl, libarchive and
 libnftables come from the host, which thus supplies their security updates. Archives of earlier versions stay in the directory.
 On systems other than Debian 12, the build runs in a private Debian 12 tree (deploy/debian-tree.sh).
+MACHINE is x86_64 or aarch64, as the build's programs are. `--from build/arm64` packs the cross build.
 """
 
 from __future__ import annotations
@@ -35,11 +36,22 @@ VERSION_BYTES = 48
 GLIBC_MAX, OPENSSL_MAX = (2, 34), (3, 0, 0)
 # Debian has no static libmnl and no static mkfs.erofs.
 COPIED = {"lib/skep/libmnl.so.0": "libmnl0", "lib/skep/mkfs.erofs": "erofs-utils"}
-OF_HOSTS = re.compile(r"ld-linux-x86-64\.so\.2|lib(c|m)\.so\.6|lib(ssl|crypto)\.so\.3|libmnl\.so\.0")
+OF_HOSTS = re.compile(r"ld-linux-(x86-64\.so\.2|aarch64\.so\.1)|lib(c|m)\.so\.6|lib(ssl|crypto)\.so\.3|libmnl\.so\.0")
 OF_MKFS = {"libuuid.so.1", "libselinux.so.1", "liblz4.so.1"}
+# By the number in a program's ELF header: the names of `uname -m` and of Debian.
+ARCHITECTURES = {62: ("x86_64", "amd64"), 183: ("aarch64", "arm64")}
 
 
 class StaticBuild(sbom.Build):
+    def __init__(self, directory: Path) -> None:
+        super().__init__(directory)
+        with (directory / "bin/skep").open("rb") as program:
+            self.machine, self.debian_architecture = ARCHITECTURES[int.from_bytes(program.read(20)[18:], "little")]
+
+    def version_of(self, program: str) -> str:
+        """Reads the file, since a cross build's programs do not run here."""
+        return sbom.run(["readelf", "--string-dump=.skep_version", str(self.directory / "bin" / program)]).split()[-1]
+
     def link_command(self, program: str) -> list[str]:
         return static_link.rewritten(super().link_command(program))
 
@@ -61,14 +73,15 @@ def relink(build: StaticBuild, stage: Path) -> sbom.Found:
             command = build.link_command(output)
             command[command.index("-o") + 1] = str(file)
             sbom.run([*command, "-Wl,--strip-all,--gc-sections"], build.directory)
-        sbom.run(["strip", "--strip-debug" if file.suffix == ".a" else "--strip-all", "--enable-deterministic-archives", str(file)])
+        sbom.run([build.settings["CMAKE_STRIP"], "--strip-debug" if file.suffix == ".a" else "--strip-all", "--enable-deterministic-archives", str(file)])
         for part in sbom.parts(build, file, output):
             found.setdefault(part, set()).add(str(file.relative_to(stage)))
     for name, package in COPIED.items():
-        source = next(path for path in sbom.run(["dpkg-query", "-L", package]).split() if path.endswith("/" + Path(name).name))
-        shutil.copyfile(source, stage / name)
+        paths = sbom.run(["dpkg-query", f"--root={build.sysroot}", "-L", package]).split()
+        source = next(path for path in paths if path.endswith("/" + Path(name).name))
+        shutil.copyfile(build.sysroot / source.lstrip("/"), stage / name)
         (stage / name).chmod(0o755)
-        found[sbom.installed(package), sbom.INCLUDED] = {name}
+        found[sbom.installed(package, build.sysroot), sbom.INCLUDED] = {name}
     return dict(sbom.settled({"skep": found}))["skep"]
 
 
@@ -78,15 +91,15 @@ def build_time(version: str) -> datetime.datetime:
     return datetime.datetime.strptime(stamp[1], "%Y%m%d.%H%M%S").replace(tzinfo=utc) if stamp else datetime.datetime.now(utc)
 
 
-def describe(stage: Path, found: sbom.Found, version: str) -> None:
+def describe(build: StaticBuild, stage: Path, found: sbom.Found, version: str) -> None:
     latest = re.findall(r"VERSION_LATEST = (\d+)", (ROOT / "proto/version.h").read_text())[0]
-    (stage / "RELEASE").write_text(f"Package: skep\nVersion: {version}\nArchitecture: x86_64\nSkep-Cluster-Version: {latest}\n")
+    (stage / "RELEASE").write_text(f"Package: skep\nVersion: {version}\nArchitecture: {build.machine}\nSkep-Cluster-Version: {latest}\n")
     stamp = stage / "version"
     stamp.write_bytes(version.encode().ljust(VERSION_BYTES, b"\0"))
     for program in VERSIONED:
-        sbom.run(["objcopy", "--update-section", f".skep_version={stamp}", str(stage / "bin" / program)])
+        sbom.run([build.settings["CMAKE_OBJCOPY"], "--update-section", f".skep_version={stamp}", str(stage / "bin" / program)])
     stamp.unlink()
-    document = sbom.document("skep", found, version, build_time(version), f"pkg:generic/skep@{version.replace('+', '%2B')}")
+    document = sbom.document("skep", found, version, build_time(version), f"pkg:generic/skep@{version.replace('+', '%2B')}", build.debian_architecture)
     (stage / "sbom.cdx.json").write_text(json.dumps(document, indent=2) + "\n")
     sbom.notices_write(stage, {each for each, linkage in found if linkage in (sbom.COMPILED_IN, sbom.INCLUDED)})
     shutil.copy(ROOT / "LICENSE", stage)
@@ -107,8 +120,8 @@ def link_copies(stage: Path) -> None:
             os.link(original, file)
 
 
-def pack(stage: Path, version: str, out: Path) -> Path:
-    archive = out / f"skep-{version}-linux-x86_64.tar.gz"
+def pack(stage: Path, version: str, machine: str, out: Path) -> Path:
+    archive = out / f"skep-{version}-linux-{machine}.tar.gz"
     unfinished = archive.with_suffix(".new")
     out.mkdir(parents=True, exist_ok=True)
     sbom.run(["tar", "--create", "--use-compress-program=libdeflate-gzip -12", "--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--mode=u=rwX,go=rX",
@@ -153,20 +166,21 @@ def main() -> None:
     built = (args.built or ROOT / args.build_dir).resolve()
     if not all((built / "bin" / program).exists() for program in VERSIONED):
         sys.exit(f"build-archive: {built} lacks programs: build it first")
-    versions = {sbom.run([str(built / "bin" / program), "--version"]).split()[1] for program in VERSIONED}
+    build = StaticBuild(built)
+    versions = {build.version_of(program) for program in VERSIONED}
     if len(versions) != 1:
         sys.exit(f"build-archive: {built} has programs of several versions: build all programs again")
     version = args.version or versions.pop()
     with tempfile.TemporaryDirectory() as work:
         sbom.run(["env", f"DESTDIR={work}", "cmake", "--install", str(built), "--prefix", f"/{PREFIX}"])
         stage = Path(work, PREFIX).rename(Path(work, "skep"))
-        found = relink(StaticBuild(built), stage)
+        found = relink(build, stage)
         wrong = [f"{file.relative_to(stage)} {text}" for file in sbom.binaries(stage) if file.suffix != ".a" for text in problems(file)]
         if wrong:
             sys.exit("build-archive: these would not load on all supported hosts:\n  " + "\n  ".join(wrong))
-        describe(stage, found, version)
+        describe(build, stage, found, version)
         link_copies(stage)
-        print(pack(stage, version, args.out.resolve()))
+        print(pack(stage, version, build.machine, args.out.resolve()))
 
 
 if __name__ == "__main__":

@@ -31,8 +31,12 @@ works_beside_skep() {
     return "$status"
 }
 
-[ "$(uname -m)" = x86_64 ] || refuse "Skep needs x86-64, and this machine is $(uname -m)."
-sort -V -C <<<"5.14"$'\n'"$(uname -r)" || refuse "Skep needs Linux 5.14 or later, and this machine has $(uname -r)."
+case "$(uname -m)" in
+x86_64) oldest=5.14 ;;
+aarch64) oldest=5.19 ;;
+*) refuse "Skep needs x86-64 or arm64, and this machine is $(uname -m)." ;;
+esac
+sort -V -C <<<"$oldest"$'\n'"$(uname -r)" || refuse "Skep needs Linux $oldest or later on $(uname -m), and this machine has $(uname -r)."
 command -v unshare >/dev/null || refuse "this check needs the program unshare. Install the package util-linux."
 ! problem=$(unshare "${namespaces[@]}" 2>&1) || exit 0
 

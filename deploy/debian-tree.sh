@@ -33,7 +33,7 @@ if [ "$#" -eq 0 ] || [ "$1" = --help ]; then
     echo "usage: deploy/debian-tree.sh [--root] [--share DIR] COMMAND [ARGUMENT...]" >&2
     exit 2
 fi
-[ "$(uname -m)" = x86_64 ] || fail "Skep runs on x86-64 only, and this machine is $(uname -m)"
+host_architecture >/dev/null || fail "Skep runs on x86-64 and arm64, and this machine is $(uname -m)"
 [ "$(id -u)" -eq 0 ] || host_has sudo || fail "run this as root, or install sudo"
 
 [ -e /usr/bin/python3.9 ] || host_install python-3.10

@@ -1,5 +1,5 @@
 # Runs .ci/run on GitHub's Ubuntu runner, where the tests build and run in a private Debian 12 tree (deploy/debian-tree.sh).
-# This file passes actionlint, but has never run on GitHub.
+# This file has never run on GitHub.
 name: CI
 
 on:
@@ -51,3 +51,18 @@ jobs:
 
       - name: Test
         run: .ci/run
+
+  # The tier quick on a real arm64 processor. The suite arm64 only emulates one.
+  arm64:
+    runs-on: ubuntu-24.04-arm
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+
+      - name: Let an ordinary user start sandboxes
+        run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+
+      - name: Test
+        run: tests/run.sh

@@ -2,7 +2,7 @@
 set(CMAKE_SYSTEM_NAME Linux)
 set(CMAKE_SYSTEM_PROCESSOR aarch64)
 set(CMAKE_LIBRARY_ARCHITECTURE aarch64-linux-gnu)
-set(CMAKE_SYSROOT /var/cache/skep-arm64/root)
+set(CMAKE_SYSROOT /var/cache/skep-arm64/root CACHE PATH "Debian's files for arm64; deploy/debian/sbom.py reads this setting")
 set(SKEP_WHEELS /var/cache/skep-arm64/wheels CACHE PATH "Directory with the wheels of deploy/wheels.txt for arm64")
 if(NOT EXISTS ${CMAKE_SYSROOT})
   message(FATAL_ERROR "${CMAKE_SYSROOT} does not exist: run deploy/install-deps.sh --arm64")

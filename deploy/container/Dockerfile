@@ -18,6 +18,7 @@ RUN sh lib/skep/build-tools && apt-get clean && rm -rf /var/lib/apt/lists/*
 
 # Other files in the directory, such as a recovery file, stay out of the image.
 COPY LICENSE RELEASE sbom.cdx.json ./
+RUN grep -qx "Architecture: $(uname -m)" RELEASE || { echo "The image is $(uname -m), but the release has $(grep Architecture RELEASE)" >&2; exit 1; }
 COPY licenses licenses
 COPY bin bin
 COPY lib lib

@@ -37,6 +37,7 @@ WHEELS = {"uv": (UV, "LICENSE-MIT"), "e2b_dockerfile_utils": ("lib/skep/e2b_dock
 DECLARATIONS_ONLY = {"linux-libc-dev"}
 # The notices only point to these.
 LICENSE_TEXTS = ("GPL-2", "GPL-3", "LGPL-2.1", "LGPL-3")
+HOST = Path("/")  # A cross build has another root, its sysroot.
 
 
 @dataclass(frozen=True, order=True)
@@ -66,16 +67,16 @@ def run(command: list[str], directory: Path | None = None, check: bool = True) -
 
 
 @functools.cache
-def installed(package: str) -> Origin:
-    fields = run(["dpkg-query", "-W", "-f", "${Package} ${Version} ${source:Package} ${source:Version}\n", package]).split()
-    return Origin(fields[0], fields[1], fields[2], fields[3], f"/usr/share/doc/{fields[0]}/copyright")
+def installed(package: str, root: Path) -> Origin:
+    fields = run(["dpkg-query", f"--root={root}", "-W", "-f", "${Package} ${Version} ${source:Package} ${source:Version}\n", package]).split()
+    return Origin(fields[0], fields[1], fields[2], fields[3], str(root / "usr/share/doc" / fields[0] / "copyright"))
 
 
 @functools.cache
-def dpkg_files() -> dict[str, str]:
+def dpkg_files(root: Path) -> dict[str, str]:
     """The package of each header, library and object, by its path without a leading /usr."""
     owners = {}
-    for line in run(["dpkg-query", "-S", "*/include/*", "*.so*", "*.a", "*.o", "*.c"], check=False).splitlines():
+    for line in run(["dpkg-query", f"--root={root}", "-S", "*/include/*", "*.so*", "*.a", "*.o", "*.c"], check=False).splitlines():
         packages, _, path = line.partition(": ")
         if not packages.startswith("diversion "):
             owners[path.removeprefix("/usr")] = packages.split(",")[0]
@@ -95,24 +96,30 @@ def unpacked(path: Path) -> Origin | None:
     return None
 
 
+def owner(path: Path, root: Path) -> str | None:
+    return dpkg_files(root).get(f"/{path.relative_to(root)}".removeprefix("/usr"))
+
+
 @functools.cache
-def origin(path: Path) -> Origin:
+def origin(path: Path, sysroot: Path) -> Origin:
     for spelling in (path, path.resolve()):
-        if package := dpkg_files().get(str(spelling).removeprefix("/usr")):
-            return installed(package)
+        root = sysroot if spelling.is_relative_to(sysroot) else HOST  # A cross compiler brings some files along.
+        if package := owner(spelling, root):
+            return installed(package, root)
     return unpacked(path) or sys.exit(f"sbom: {path} is in no Debian package, so its version is unknown")
 
 
 @functools.cache
-def shared_libraries() -> dict[str, Path]:
-    return {name: Path(path) for name, path in reversed(re.findall(r"^\t(\S+) .* => (\S+)$", run(["ldconfig", "-p"]), re.M))}
+def shared_libraries(root: Path) -> dict[str, Path]:
+    listing = run(["ldconfig", "-p", "-C", str(root / "etc/ld.so.cache")])
+    return {name: root / path for name, path in reversed(re.findall(r"^\t(\S+) .* => /(\S+)$", listing, re.M))}
 
 
-def library_origin(soname: str, linkage: str) -> Origin:
-    path = shared_libraries().get(soname)
-    if linkage == ON_DEMAND and (path is None or str(path.resolve()).removeprefix("/usr") not in dpkg_files()):
+def library_origin(soname: str, linkage: str, root: Path) -> Origin:
+    path = shared_libraries(root).get(soname)
+    if linkage == ON_DEMAND and (path is None or not owner(path.resolve(), root)):
         return Origin(soname)
-    return origin(path.resolve()) if path else sys.exit(f"sbom: this machine lacks {soname}")
+    return origin(path.resolve(), root) if path else sys.exit(f"sbom: this machine lacks {soname}")
 
 
 # ---- What went into a file ----
@@ -126,8 +133,9 @@ def build_id(path: Path) -> str:
 class Build:
     def __init__(self, directory: Path) -> None:
         self.directory = directory.resolve()
-        home = re.search(r"^CMAKE_HOME_DIRECTORY:INTERNAL=(.*)$", (directory / "CMakeCache.txt").read_text(), re.M)
-        self.sources = Path(home[1]) if home else self.directory
+        self.settings: dict[str, str] = dict(re.findall(r"^(\w+):\w+=(.*)$", (directory / "CMakeCache.txt").read_text(), re.M))
+        self.sources = Path(self.settings.get("CMAKE_HOME_DIRECTORY", self.directory))
+        self.sysroot = Path(self.settings.get("CMAKE_SYSROOT", HOST))
         self.libraft_directory = self.directory / "libraft"
         self.rules = dict(re.findall(r"^(.+): (\S+)$", self.ninja("targets", "all"), re.M))
         self.programs = [output for output, rule in self.rules.items()
@@ -140,7 +148,7 @@ class Build:
         return not path.is_relative_to(self.libraft_directory) and (path.is_relative_to(self.directory) or path.is_relative_to(self.sources))
 
     def origin(self, path: Path) -> Origin:
-        return self.libraft() if path.is_relative_to(self.libraft_directory) else origin(path)
+        return self.libraft() if path.is_relative_to(self.libraft_directory) else origin(path, self.sysroot)
 
     @functools.cache
     def libraft(self) -> Origin:
@@ -220,8 +228,8 @@ def parts(build: Build, file: Path, output: str) -> Iterator[tuple[Origin, str]]
     code, headers = build.inputs(output)
     needed = set() if file.suffix == ".a" else needed_by(file)
     named = {name.decode() for name in re.findall(rb"\0(lib[\w+-]+\.so\.\d+)(?=\0)", file.read_bytes())} if needed else set()
-    libraries = {(library_origin(name, SHARED), SHARED) for name in needed}
-    libraries |= {(library_origin(name, ON_DEMAND), ON_DEMAND) for name in named - needed}
+    libraries = {(library_origin(name, SHARED, build.sysroot), SHARED) for name in needed}
+    libraries |= {(library_origin(name, ON_DEMAND, build.sysroot), ON_DEMAND) for name in named - needed}
     yield from libraries
     yield from ((build.origin(path), COMPILED_IN) for path in code)
     yield from ((build.origin(path), HEADERS) for path in headers)
@@ -273,9 +281,8 @@ def component(package: Origin, linkage: str, files: Iterable[str], architecture:
     return {**result, "properties": [{"name": name, "value": value} for name, value in properties]}
 
 
-def document(package: str, found: Found, version: str, time: datetime.datetime, own: str) -> dict[str, object]:
+def document(package: str, found: Found, version: str, time: datetime.datetime, own: str, architecture: str) -> dict[str, object]:
     """The same build gives the same bytes: the serial number derives from the content. own is the package's URL."""
-    architecture = run(["dpkg", "--print-architecture"]).strip()
     components = [component(each, linkage, files, architecture) for (each, linkage), files in sorted(found.items())]
     return {
         "bomFormat": "CycloneDX", "specVersion": "1.5", "version": 1,
@@ -313,18 +320,19 @@ def main() -> None:
         if (root / "usr" / UV).exists():
             found.update(build.wheels("/usr/"))
             for name in needed_by(root / "usr" / UV):
-                found.setdefault((library_origin(name, SHARED), SHARED), set()).add(f"/usr/{UV}")
+                found.setdefault((library_origin(name, SHARED, build.sysroot), SHARED), set()).add(f"/usr/{UV}")
         for file in binaries(root):
             for part in parts(build, file, build.output_of(file)):
                 found.setdefault(part, set()).add(f"/{file.relative_to(root)}")
     changelog = Path("debian/changelog").read_text()
     version = changelog.split()[1].strip("()")
     time = email.utils.parsedate_to_datetime(changelog.strip().rpartition("  ")[2]).astimezone(datetime.timezone.utc)
+    architecture = run(["dpkg", "--print-architecture"]).strip()
     for package, found in settled(packages):
-        own = purl("skep", package, version, arch=run(["dpkg", "--print-architecture"]).strip())
+        own = purl("skep", package, version, arch=architecture)
         docs = Path("debian", package, "usr/share/doc", package)
         docs.mkdir(parents=True, exist_ok=True)
-        (docs / "sbom.cdx.json").write_text(json.dumps(document(package, found, version, time, own), indent=2) + "\n")
+        (docs / "sbom.cdx.json").write_text(json.dumps(document(package, found, version, time, own, architecture), indent=2) + "\n")
         if inside := {each for each, linkage in found if linkage in (COMPILED_IN, INCLUDED)}:
             notices_write(docs, inside)
             with open(f"debian/{package}.substvars", "a", encoding="utf-8") as f:

@@ -19,7 +19,7 @@ from pathlib import Path
 
 CLONE_NEWNS, CLONE_NEWUSER = 0x20000, 0x10000000
 MS_REMOUNT, MS_BIND, MS_REC, MS_SLAVE, MNT_DETACH = 0x20, 0x1000, 0x4000, 0x80000, 2
-SYS_PIVOT_ROOT = 155
+SYS_PIVOT_ROOT = {"x86_64": 155, "aarch64": 41}[os.uname().machine]
 DEVICES = {"null": (1, 3), "zero": (1, 5), "full": (1, 7), "random": (1, 8), "urandom": (1, 9), "tty": (5, 0)}
 
 libc = ctypes.CDLL(None, use_errno=True)

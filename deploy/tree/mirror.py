@@ -10,6 +10,7 @@ import hashlib
 import http.client
 import io
 import lzma
+import os
 import re
 import subprocess
 import tarfile
@@ -25,7 +26,8 @@ KEY = base64.b64decode("""
     b3JtKSA8ZGViaWFuLXJlbGVhc2VAbGlzdHMuZGViaWFuLm9yZz6IlgQTFggAPhYhBE1k/sEZwgKQZ9bnkfjSWFuHg9SBBQJjzrlTAhsDBQkPCZwABQsJCAcC
     BhUKCQgLAgQWAgMBAh4BAheAAAoJEPjSWFuHg9SBSgwBAP9qpeO5z1s5m4D4z3TcqDo1wez6DNya27QWWoG/4oBsAQCEN8Z00DXagPHbwrvsY2t9BCsT+Pgn
     Sn9biobwX7bDDg==""")
-INDEX = "main/binary-amd64/Packages.xz"
+ARCHITECTURE = {"x86_64": "amd64", "aarch64": "arm64"}[os.uname().machine]
+INDEX = f"main/binary-{ARCHITECTURE}/Packages.xz"
 BESIDES_ESSENTIAL = ("apt", "mawk", "usr-is-merged")
 FILE_BYTES_MAX = 64 << 20
 TRIES_MAX = 3

@@ -14,12 +14,13 @@ LIBRAFT = "raft_0.15.0.orig.tar.gz"
 # A package is a text file with its name and version. Whatever needs root or the network is written to $FAKE/calls.
 FAKES = {
     "id": 'cat "$FAKE/uid"',
+    "uname": 'cat "$FAKE/machine"',
     "sudo": 'echo "sudo $*" >>"$FAKE/calls"; exec "$@"',
     "depmod": 'test -d "$2/lib/modules/$3"',
     "micromamba": """
         echo "micromamba $*" >>"$FAKE/calls"
-        [ ! -e "$FAKE/no-conda" ] && mkdir -p "$5"/{bin,targets/x86_64-linux/include} && cd "$5" || exit
-        printf conda | tee bin/{rclone,osv-scanner,ptxas} targets/x86_64-linux/include/{cuda,nvml}.h libcuda.so.{575,595}.1 >/dev/null
+        [ ! -e "$FAKE/no-conda" ] && mkdir -p "$5"/{bin,targets/{x86_64,sbsa}-linux/include} && cd "$5" || exit
+        printf conda | tee bin/{rclone,osv-scanner,ptxas} targets/{x86_64,sbsa}-linux/include/{cuda,nvml}.h libcuda.so.{575,595}.1 >/dev/null
         """,
     "pip3": 'echo "pip3 $*" >>"$FAKE/calls"; [ ! -e "$FAKE/offline" ] && touch "${!#}/uv.whl"',
     "sha256sum": f'grep -qx pinned && echo "{PIN}  -"',
@@ -63,6 +64,7 @@ class InstallDeps(unittest.TestCase):
             (self.root / "bin" / name).write_text(f"#!/bin/bash\n{text}\n")
             (self.root / "bin" / name).chmod(0o755)
         self.write("uid", "1000")
+        self.write("machine", "x86_64")
         self.write("os-release", "ID=debian\nVERSION_ID=12\n")
         self.mirrored = self.root / "mirror/pool/main/r/raft" / LIBRAFT
         self.mirrored.parent.mkdir(parents=True)
@@ -111,6 +113,19 @@ class InstallDeps(unittest.TestCase):
         self.write("os-release", "ID=debian\nVERSION_ID=13\n")
         self.install("--dev")
         self.assertEqual(os.listdir(self.root / "cache/skep-kernel/lib/modules"), ["1"])
+
+    def test_an_arm64_machine_gets_its_own_kernel_wheels_and_conda_packages(self):
+        self.write("machine", "aarch64")
+        self.write("known/linux-image-arm64", "1")
+        self.assertEqual(self.install("--dev"), "")
+        for words in "download linux-image-arm64", "--platform manylinux2014_aarch64", "cuda-cudart-dev_linux-aarch64", "APT::Architecture=arm64":
+            self.assertIn(words, self.calls)
+        self.assertNotRegex(self.calls, "x86|amd64|linux-64")
+
+    def test_another_architecture_is_refused(self):
+        self.write("machine", "riscv64")
+        self.assertIn("x86-64 and arm64, and this machine is riscv64", self.install(code=1))
+        self.assertEqual(self.calls, "")
 
     def test_a_failed_download_of_rclone_is_only_a_warning(self):
         program = self.root / "cache/skep-rclone/usr/bin/rclone"

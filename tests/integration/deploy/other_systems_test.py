@@ -53,6 +53,20 @@ class Checkout(unittest.TestCase):
         self.assertRegex(said, r"(?s)Operation not permitted.*--privileged.*seccomp=unconfined")
         self.assertNotIn("== Packages", said)
 
+    def test_each_architecture_has_its_oldest_kernel(self):
+        self.fake("bin/unshare", "true")
+        (self.root / "bin/uname").unlink()
+        for machine, kernel, refusal in (("x86_64", "5.14.0", ""), ("x86_64", "5.13.9", "Linux 5.14"), ("aarch64", "5.19.0", ""),
+                                         ("aarch64", "5.15.0", "Linux 5.19"), ("riscv64", "6.1.0", "x86-64 or arm64")):
+            self.fake("bin/uname", f'[ "$1" = -m ] && echo {machine} || echo {kernel}')
+            self.assertIn(refusal, self.run_script("deploy/check-sandbox.sh", code=1 if refusal else 0))
+
+    def test_a_library_of_arm64_counts_and_one_of_32_bits_does_not(self):
+        self.fake("bin/ldconfig", r'printf "\t%s => /lib\n" "libssl.so.3 (libc6,AArch64)" "libcurl.so.4 (libc6,hard-float)"')
+        command = ["/bin/bash", "-c", '. deploy/host_system.sh; host_has "$1"', "-"]
+        self.run_script(*command, "libssl.so.3")
+        self.run_script(*command, "libcurl.so.4", code=1)
+
     def test_a_setting_that_forbids_namespaces_is_named(self):
         self.fake("bin/unshare", REFUSES)
         for name in "kernel/unprivileged_userns_clone", "user/max_user_namespaces":

@@ -98,6 +98,15 @@ class AptRepository(Case):
         self.assertIn("exactly one secret key", self.publish(self.scratch / "skep-archive-keyring.asc", check=False))
 
 
+class Installer(Case):
+    def test_a_release_of_another_architecture_is_refused(self):
+        shutil.copy(SOURCE / "deploy/archive/install", self.scratch)
+        (self.scratch / "RELEASE").write_text("Package: skep\nVersion: 1\nArchitecture: other\n")
+        # With an unknown option, the script changes nothing even if it does not refuse the release.
+        said = self.run_in(self.scratch, "sh", "install", "--unknown", check=False)
+        self.assertIn(f"this release is for other, and this machine is {os.uname().machine}", said)
+
+
 class BuildStamp(Case):
     def stamp(self):
         shutil.copytree(SOURCE / "deploy/cmake", self.scratch / "deploy/cmake", dirs_exist_ok=True)
