@@ -18,9 +18,9 @@ cross_build() {
     cmake --build "$build" --parallel "$(nproc)" --target "$@"
 }
 
-# Builds what a cluster needs.
+# Builds everything but the tests.
 cross_build_product() {
-    cross_build {agent,cli,common,deploy,proto,scheduler}/all
+    cross_build {agent,cli,common,deploy,proto,scheduler,simulations}/all
 }
 
 # emulate [--16k] COMMAND...: the machine's clock counts instructions, so a busy host causes no timeouts in it.

@@ -7,7 +7,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 glibc=${SKEP_DEPS_CACHE:-/var/cache}/skep-glibc-2.34
-libraries=usr/lib/x86_64-linux-gnu
+libraries=usr/lib/$(uname -m)-linux-gnu
 if ! grep -qx VERSION_CODENAME=bookworm /etc/os-release; then
     echo "archive: skipped, since the archive is built on Debian 12"
     exit 0

@@ -10,7 +10,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 # shellcheck source=deploy/host_system.sh
 . deploy/host_system.sh
 cache=${SKEP_DEPS_CACHE:-/var/cache}
-libraries=usr/lib/x86_64-linux-gnu
+libraries=usr/lib/$(uname -m)-linux-gnu
 if [ "$(os_field VERSION_CODENAME)" != bookworm ] || [ ! -d "$cache/skep-glibc-2.34" ] || [ ! -e "$cache/skep-python-3.10/complete" ]; then
     echo "foreign: skipped; it needs Debian 12, and what deploy/install-deps.sh --foreign installs with micromamba"
     exit 0

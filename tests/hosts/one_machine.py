@@ -99,7 +99,7 @@ class OneMachine(lifecycle.Lifecycle):
     def the_archive_makes_a_cluster(self):
         archive = subprocess.check_output([f"{SOURCE}/deploy/build-archive.py", "--from", self.build, self.home], text=True).strip()
         shutil.copy(archive, self.owner.home)
-        self.owner.run("tar -xf skep-*-linux-x86_64.tar.gz && echo 'cluster: prod' >prod.yaml")
+        self.owner.run("tar -xf skep-*-linux-$(uname -m).tar.gz && echo 'cluster: prod' >prod.yaml")
         for name, said in ("prod", "run skep cluster up prod.yaml"), ("prod.yam", "looks like a mistyped file name"):
             code, output = self.owner.enter(f"skep/bin/skep cluster up {name}")
             check.assertTrue(code != 0 and said in output, output)

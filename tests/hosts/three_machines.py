@@ -26,7 +26,7 @@ from s3_server import WEED, RealBucket
 HOSTS = ["box", "h2", "h3"]
 BOX, NAME = f"{SUBNET}.11", "skep.example.com"
 MOOSEFS = "/var/cache/skep-moosefs"  # from deploy/install-deps.sh --projects
-LIBFUSE = "/usr/lib/x86_64-linux-gnu/libfuse3.so.3"
+LIBFUSE = f"/usr/lib/{os.uname().machine}-linux-gnu/libfuse3.so.3"
 S3_PORT = 9000
 ENDPOINT = f"http://{WORKSTATION}:{S3_PORT}"
 PAGE = read(f"{SOURCE}/docs/operate/three-machines.md").replace("192.168.1.20", BOX).replace("https://s3.example.com", ENDPOINT)

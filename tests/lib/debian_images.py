@@ -19,6 +19,8 @@ import tarfile
 from collections.abc import Mapping
 from typing import NamedTuple
 
+from architecture import OCI_ARCHITECTURE
+
 SOURCE = pathlib.Path(__file__).resolve().parents[2]
 PACKAGES = ("nginx-light", "gettext-base", "postgresql", "gosu", "redis-server", "python3-flask")
 PATH = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -97,7 +99,7 @@ def write_image(folder: str | pathlib.Path, root: str | None, *layers: Files, **
     for name in names:
         with open(top / name, "rb") as f:
             digests.append(f"sha256:{hashlib.file_digest(f, 'sha256').hexdigest()}")
-    (top / "config.json").write_text(json.dumps({"architecture": "amd64", "os": "linux", "config": {"Env": [PATH], **config},
+    (top / "config.json").write_text(json.dumps({"architecture": OCI_ARCHITECTURE, "os": "linux", "config": {"Env": [PATH], **config},
                                                  "rootfs": {"type": "layers", "diff_ids": digests}}))
     (top / "manifest.json").write_text(json.dumps([{"Config": "config.json", "Layers": names}]))
     return str(top)

@@ -15,6 +15,8 @@ import json
 import lzma
 import tarfile
 
+from architecture import OCI_ARCHITECTURE
+
 Link = collections.namedtuple("Link", "target")
 OCI, DOCKER = "application/vnd.oci.image.", "application/vnd.docker."
 PACKINGS = {"": bytes, "gzip": gzip.compress, "xz": lzma.compress, "bzip2": bz2.compress}
@@ -24,7 +26,7 @@ def sha(data):
     return hashlib.sha256(data).hexdigest()
 
 
-def config_of(layers, architecture="amd64", **config):
+def config_of(layers, architecture=OCI_ARCHITECTURE, **config):
     return json.dumps({
         "architecture": architecture, "os": "linux",
         "config": {"Env": ["LANG=C", "MADE=by them", "SET=by them", "HOME=/root"], "WorkingDir": "/srv", "Entrypoint": ["/bin/sh"], "Cmd": ["-i"],
@@ -75,7 +77,7 @@ class Layout:
         return self.files
 
 
-def platform(architecture="amd64", variant="", system="linux"):
+def platform(architecture=OCI_ARCHITECTURE, variant="", system="linux"):
     return {"platform": {"architecture": architecture, "os": system} | ({"variant": variant} if variant else {})}
 
 

@@ -17,6 +17,7 @@ import tarfile
 import threading
 import unittest
 
+from architecture import CONDA_PLATFORM
 from cluster import run
 from projects import QuietFiles, npm_archive, write_wheel
 
@@ -115,16 +116,16 @@ class Mirrors:
         """Fills the channel /conda. `packages` has the version and the files of each name."""
         records = {}
         for name, (version, files) in packages.items():
-            index = {"name": name, "version": version, "build": "0", "build_number": 0, "depends": [], "subdir": "linux-64"}
+            index = {"name": name, "version": version, "build": "0", "build_number": 0, "depends": [], "subdir": CONDA_PLATFORM}
             out = io.BytesIO()
             with tarfile.open(fileobj=out, mode="w:bz2") as tar:
                 for path, text in {"info/index.json": json.dumps(index), "info/files": "".join(f"{path}\n" for path in files), **files}.items():
                     entry = tarfile.TarInfo(path)
                     entry.size, entry.mode = len(text), 0o755
                     tar.addfile(entry, io.BytesIO(text.encode()))
-            self._put(f"conda/linux-64/{name}-{version}-0.tar.bz2", out.getvalue())
+            self._put(f"conda/{CONDA_PLATFORM}/{name}-{version}-0.tar.bz2", out.getvalue())
             records[f"{name}-{version}-0.tar.bz2"] = {**index, "md5": hashlib.md5(out.getvalue()).hexdigest(), "size": out.tell()}
-        self._put("conda/linux-64/repodata.json", json.dumps({"packages": records}).encode())
+        self._put(f"conda/{CONDA_PLATFORM}/repodata.json", json.dumps({"packages": records}).encode())
         self._put("conda/noarch/repodata.json", b'{"packages": {}}')
 
     def add_image(self, repository, tag, layout):
