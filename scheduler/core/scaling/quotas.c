@@ -122,6 +122,24 @@ static bool may_surge(const struct function_state *f)
            f->release->may_surge;
 }
 
+/* The extra instances of those callers of f that are in a rolling update. They may exceed the
+ * quota, so they must not keep out the first instance of f. */
+static struct resources extra_of_callers(const struct function_state *f)
+{
+    struct resources extra = {0};
+    if (f->space->share.held[HOLDING_LEAVING].instances == 0) {
+        return extra;
+    }
+    for (const struct function_state *g = f->space->functions; g != NULL; g = g->space_next) {
+        const bool updates = g->share.held[HOLDING_LEAVING].instances > 0 &&
+                             g->share.held[HOLDING_STAYING].instances > 0;
+        if (updates && g != f && headroom_applies(g)) {
+            extra = resources_add(extra, function_request(g), 1);
+        }
+    }
+    return extra;
+}
+
 enum quota_resource quota_exceeded(const struct function_state *f,
                                    const struct resources freed[HOLDINGS])
 {
@@ -147,6 +165,9 @@ enum quota_resource quota_exceeded(const struct function_state *f,
     if (f->hold == HOLD_NONE && f->share.held[HOLDING_LEAVING].instances > 0 && !may_surge(f) &&
         reserved_against(f).instances == 0) {
         after = resources_add(after, request, -1);
+    }
+    if (awaited_lacks_instance(f)) {
+        after = resources_add(after, extra_of_callers(f), -1);
     }
     return lasting != QUOTA_RESOURCES ? lasting : first_exceeded(&n->quota, after, request);
 }

@@ -347,6 +347,19 @@ static void an_update_of_callers_keeps_half_of_them_serving(void **state)
     assert_int_equal(instances("parent"), 6);
 }
 
+static void an_update_of_a_caller_leaves_its_callee_a_place(void **state)
+{
+    (void)state;
+    SIZED(4, "child");
+    SIZED(4, "parent", .min = 1, .calls = {{"child"}});
+    user_calls("parent", NULL);
+    SIZED(4, "parent", 2, .min = 1, .calls = {{"child"}});
+    user_calls("parent", NULL);
+    each_calls("parent", "child");
+    assert_false(said("deadlock"));
+    assert_non_null(running("child"));
+}
+
 /* ---- Stuck trees ---- */
 
 /* Returns the older parent. */
@@ -497,6 +510,7 @@ int main(void)
         TEST(a_callee_without_a_queue_keeps_only_what_it_uses),
         TEST(a_first_parent_does_not_wait_for_a_long_job),
         TEST(an_update_of_callers_keeps_half_of_them_serving),
+        TEST(an_update_of_a_caller_leaves_its_callee_a_place),
         TEST(the_newest_durable_parent_runs_again),
         TEST(the_newest_calling_parent_gets_the_error),
         TEST(a_root_behind_a_stuck_middle_is_stuck_too),
