@@ -8,7 +8,7 @@ set_target_properties(cell_exec PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINA
 add_dependencies(cell_exec skep-cell)
 
 # Processes that are frozen and brought back, without cells.
-skep_library(snapshot_world SOURCES snapshot_world.c LINK snapshot_state skep_common)
+skep_library(snapshot_world SOURCES snapshot_world.c snapshot_keys_${SKEP_ARCHITECTURE}.c LINK cell_parts snapshot_state skep_common)
 target_compile_definitions(snapshot_world PRIVATE
   SNAPSHOT_CHECKPOINT_PROGRAM="$<TARGET_FILE:skep-checkpoint>" SNAPSHOT_RESTORE_PROGRAM="$<TARGET_FILE:skep-restore>")
 add_dependencies(snapshot_world skep-checkpoint skep-restore)

@@ -2,6 +2,7 @@
 
 #include "agent/snapshot/format/state.h"
 #include "agent/snapshot/format/touched.h"
+#include "tests/lib/snapshot_keys.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -71,11 +72,13 @@ static void start(struct world *w, char *const args[], const struct world_image 
     if (w->pid == 0) {
         static char *const environment[] = {"PATH=/usr/bin:/bin", "SKEP_SNAPSHOT=memory", NULL};
         enter(log[1], ends[1], image);
+        must(image == NULL || snapshot_keys_divert(SNAPSHOT_DESCRIPTOR_CHANNEL), "divert the keys");
         (void)execve(args[0], args, environment);
         _exit(127);
     }
     (void)close(ends[1]);
     (void)close(log[1]);
+    must(image == NULL || snapshot_keys_serve(w->channel_fd, image->state_fd), "set the keys");
 }
 
 void world_start(struct world *w, char *const args[])

@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <linux/capability.h>
 #include <linux/seccomp.h>
 #include <poll.h>
 #include <stdio.h>
@@ -160,7 +159,7 @@ int guest_facts_read(const struct guest *g, struct guest_facts *out)
     return text_read(g, "status", text, sizeof text) < 0 ? -ESRCH : guest_facts_parse(text, out);
 }
 
-bool guest_may_set_user(const struct guest *g)
+bool guest_has_capability(const struct guest *g, int capability)
 {
     static const char key[] = "\nCapEff:";
     char text[STATUS_BYTES_MAX];
@@ -168,7 +167,7 @@ bool guest_may_set_user(const struct guest *g)
         return false;
     }
     const char *line = strstr(text, key);
-    return line != NULL && (strtoull(line + strlen(key), NULL, 16) & CAP_TO_MASK(CAP_SETUID)) != 0;
+    return line != NULL && (strtoull(line + strlen(key), NULL, 16) >> capability & 1) != 0;
 }
 
 /* ---- The stack ---- */

@@ -45,8 +45,8 @@ int guest_facts_read(const struct guest *g, struct guest_facts *out);
 /* Parses the text of that file; -EINVAL when a line is missing. */
 int guest_facts_parse(const char *text, struct guest_facts *out);
 
-/* Whether the thread has CAP_SETUID, as user 0 of a writable root does. */
-bool guest_may_set_user(const struct guest *g);
+/* Whether the capability is in the thread's effective set. */
+bool guest_has_capability(const struct guest *g, int capability);
 
 /* The thread's stack pointer, while it waits in a call. -EACCES of an undumpable process
  * (prctl(2)). */

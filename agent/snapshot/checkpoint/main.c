@@ -15,6 +15,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/auxv.h>
 
 enum { MIB_DEFAULT = 32 << 10 };
 enum { EXIT_WRITTEN = 0, EXIT_REFUSED = 1, EXIT_USAGE = 2, EXIT_FAILED = 3 };
@@ -91,6 +92,7 @@ static struct status write_all(struct tree *t, struct descriptors *d, struct mem
 static struct status checkpoint(pid_t pid, int state_fd, int memory_fd, uint64_t bytes_max,
                                 char *const *volumes, struct errmsg *msg)
 {
+    TRY(maps_refuse_address_space(getauxval(AT_RANDOM), msg));
     struct tree tree;
     struct memory memory = {0};
     struct descriptors descriptors = {.diag_fd = -1};

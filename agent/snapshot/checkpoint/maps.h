@@ -48,6 +48,10 @@ uint16_t map_flags(const struct map *m);
 /* Writes the name of the map's file below /proc/PID. */
 void map_entry(const struct map *m, char *entry, size_t size);
 
+/* UNSUPPORTED if the address space is too small for snapshots. `stack` is an address in a program's
+ * first stack. */
+NODISCARD struct status maps_refuse_address_space(uint64_t stack, struct errmsg *msg);
+
 /* Finds a syscall instruction in the kernel's own code page of the process. */
 NODISCARD struct status maps_find_call(const struct maps *m, const struct frozen *f,
                                        uint64_t *address, struct errmsg *msg);

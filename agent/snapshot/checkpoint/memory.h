@@ -10,7 +10,8 @@
 #include <stdint.h>
 
 struct memory {
-    int fd;         /* borrowed */
+    int fd; /* borrowed */
+    uint64_t page_bytes;
     uint64_t used;  /* a multiple of the page size */
     uint64_t left;  /* bytes that may still be written */
     uint64_t most;  /* the limit of `used`, holes included */

@@ -9,4 +9,5 @@ skep_library(snapshot_state
 skep_library(snapshot_host
   SOURCES
     host.c
+    host_${SKEP_ARCHITECTURE}.c
   LINK skep_common PkgConfig::openssl)

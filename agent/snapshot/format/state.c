@@ -4,8 +4,10 @@
 
 #include <sched.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 static const uint32_t row_bytes[SNAPSHOT_SECTIONS_COUNT_] = {
     [SNAPSHOT_MAPS] = sizeof(struct snapshot_map),
@@ -38,6 +40,11 @@ static const uint32_t rows_max[SNAPSHOT_SECTIONS_COUNT_] = {
     [SNAPSHOT_GUARDS] = SNAPSHOT_GUARDS_MAX,
     [SNAPSHOT_RANGES] = SNAPSHOT_RANGES_MAX,
 };
+
+uint64_t snapshot_page_bytes(void)
+{
+    return (uint64_t)getpagesize();
+}
 
 /* ---- Making ---- */
 
@@ -125,7 +132,7 @@ bool snapshot_ranges_ascend(const struct snapshot_range *ranges, size_t count,
     for (size_t i = 0; i < count; i++) {
         uint64_t end = (uint64_t)ranges[i].first + ranges[i].count;
         if (ranges[i].first < from || ranges[i].count == 0 ||
-            end * SNAPSHOT_PAGE_BYTES > memory_bytes) {
+            end * snapshot_page_bytes() > memory_bytes) {
             return false;
         }
         from = end + 1;
@@ -198,8 +205,8 @@ static struct status check_header(struct bytes state, struct errmsg *msg)
 /* Whole pages in user space, and none of skep-restore's. */
 static bool is_range(uint64_t start, uint64_t end)
 {
-    return start % SNAPSHOT_PAGE_BYTES == 0 && end % SNAPSHOT_PAGE_BYTES == 0 &&
-           start >= SNAPSHOT_PAGE_BYTES && start < end && end <= SNAPSHOT_USER_END &&
+    return start % snapshot_page_bytes() == 0 && end % snapshot_page_bytes() == 0 &&
+           start >= snapshot_page_bytes() && start < end && end <= SNAPSHOT_USER_END &&
            (end <= SNAPSHOT_WINDOW_START || start >= SNAPSHOT_WINDOW_END);
 }
 
@@ -209,11 +216,16 @@ static bool is_content(const struct view *v, uint64_t offset, uint64_t bytes)
     return offset <= size && bytes <= size - offset;
 }
 
+static bool is_protection(uint16_t protection)
+{
+    return (protection & ~(PROT_READ | PROT_WRITE | PROT_EXEC | SNAPSHOT_PROT_BRANCHES)) == 0;
+}
+
 static bool map_makes_sense(const struct snapshot_map *m)
 {
     bool zero = m->kind == SNAPSHOT_MAP_ZERO;
-    return m->kind < SNAPSHOT_MAP_KINDS_COUNT_ && m->protection <= 7 &&
-           (m->flags & ~SNAPSHOT_MAP_FLAGS) == 0 && m->offset % SNAPSHOT_PAGE_BYTES == 0 &&
+    return m->kind < SNAPSHOT_MAP_KINDS_COUNT_ && is_protection(m->protection) &&
+           (m->flags & ~SNAPSHOT_MAP_FLAGS) == 0 && m->offset % snapshot_page_bytes() == 0 &&
            (!zero || m->offset == 0) && (zero || (m->flags & SNAPSHOT_MAP_WIPE) == 0) &&
            (m->kind != SNAPSHOT_MAP_PRIVATE ||
             (m->flags & (SNAPSHOT_MAP_SHARED | SNAPSHOT_MAP_GROWS_DOWN)) == 0);
@@ -294,8 +306,8 @@ static struct status check_shares(const struct view *v)
         }
         bool apart = next == count(v, SNAPSHOT_MAPS) || m[next].start >= s[i].end;
         if (!is_range(s[i].start, s[i].end) || s[i].start < above || !apart ||
-            s[i].offset % SNAPSHOT_PAGE_BYTES != 0 || s[i].offset > INT64_MAX ||
-            s[i].protection > 7 ||
+            s[i].offset % snapshot_page_bytes() != 0 || s[i].offset > INT64_MAX ||
+            !is_protection(s[i].protection) ||
             (s[i].flags &
              ~(SNAPSHOT_MAP_DONT_FORK | SNAPSHOT_MAP_LOCKED | SNAPSHOT_SHARE_PRIVATE)) != 0 ||
             !is_file(original(v, find_common(v, s[i].fd)))) {
@@ -370,7 +382,7 @@ static struct status check_threads(const struct view *v)
     }
     for (uint32_t i = 0; i < threads; i++) {
         if ((i > 0 && t[i].tid <= t[i - 1].tid) || t[i].tid > SNAPSHOT_TID_MAX ||
-            t[i].fs_base >= SNAPSHOT_USER_END || t[i].gs_base >= SNAPSHOT_USER_END ||
+            t[i].thread_pointer >= SNAPSHOT_USER_END || t[i].gs_base >= SNAPSHOT_USER_END ||
             memchr(t[i].name, '\0', sizeof t[i].name) == NULL || !is_scheduled(&t[i])) {
             return bad(v, "an invalid thread", i);
         }
@@ -533,7 +545,7 @@ static struct status check_fields(const struct view *v)
             return bad(v, "an invalid resource limit", i);
         }
     }
-    if ((h->flags & ~SNAPSHOT_EAGER) != 0 || h->memory_bytes % SNAPSHOT_PAGE_BYTES != 0 ||
+    if ((h->flags & ~SNAPSHOT_EAGER) != 0 || h->memory_bytes % snapshot_page_bytes() != 0 ||
         h->memory_bytes > INT64_MAX || count(v, SNAPSHOT_ACTIONS) != SNAPSHOT_SIGNALS ||
         !is_path(text_at(v, h->cwd)) || text_at(v, h->program) == NULL || h->umask > 0777 ||
         h->dumpable > 1 || h->no_huge_pages > 1 || text_at(v, h->closed_peers) == NULL) {

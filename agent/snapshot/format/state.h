@@ -8,6 +8,9 @@
 #include "agent/snapshot/format/layout.h"
 #include "common/buffer.h"
 
+/* The size of this kernel's pages, which is also that of a snapshot's. */
+uint64_t snapshot_page_bytes(void);
+
 /* Checks everything that skep-restore relies on: sizes, bounds, order, overlaps, kinds, and that
  * addresses are a process's own and outside skep-restore's window. The bytes must lie at an address
  * that is a multiple of 8. What holds afterwards cannot lead skep-restore out of the state or the

@@ -1,5 +1,7 @@
 #include "agent/snapshot/format/touched.h"
 
+#include "agent/snapshot/format/state.h"
+
 #include <unistd.h>
 
 enum { ENTRIES = 4096 };
@@ -19,6 +21,7 @@ static bool is_written(uint64_t entry)
 struct touched {
     struct buffer *out;
     struct snapshot_range last; /* count 0: none yet */
+    uint64_t page_bytes;
     uint64_t pages;
     uint32_t ranges;
 };
@@ -34,7 +37,7 @@ static struct status last_add(struct touched *t)
 
 static bool is_full(const struct touched *t)
 {
-    return t->pages * SNAPSHOT_PAGE_BYTES >= SNAPSHOT_TOUCHED_BYTES_MAX ||
+    return t->pages * t->page_bytes >= SNAPSHOT_TOUCHED_BYTES_MAX ||
            t->ranges + 1 >= SNAPSHOT_RANGES_MAX;
 }
 
@@ -53,8 +56,8 @@ static struct status page_add(struct touched *t, uint32_t page)
 static struct status map_read(struct touched *t, int pagemap, const struct snapshot_map *m)
 {
     uint64_t entries[ENTRIES];
-    uint64_t pages = (m->end - m->start) / SNAPSHOT_PAGE_BYTES;
-    uint64_t first = m->start / SNAPSHOT_PAGE_BYTES;
+    uint64_t pages = (m->end - m->start) / t->page_bytes;
+    uint64_t first = m->start / t->page_bytes;
     for (uint64_t at = 0; at < pages;) {
         size_t most = pages - at < ENTRIES ? pages - at : ENTRIES;
         ssize_t got = pread(pagemap, entries, most * sizeof *entries,
@@ -64,7 +67,7 @@ static struct status map_read(struct touched *t, int pagemap, const struct snaps
         }
         for (size_t i = 0; i < (size_t)got / sizeof *entries && !is_full(t); i++) {
             if (is_written(entries[i])) {
-                TRY(page_add(t, (uint32_t)(m->offset / SNAPSHOT_PAGE_BYTES + at + i)));
+                TRY(page_add(t, (uint32_t)(m->offset / t->page_bytes + at + i)));
             }
         }
         at += (size_t)got / sizeof *entries;
@@ -77,7 +80,7 @@ struct status snapshot_touched_read(int pagemap, struct bytes state, struct buff
     const struct snapshot_header *h = (const void *)state.data;
     const struct snapshot_map *maps =
         (const void *)(state.data + h->sections[SNAPSHOT_MAPS].offset);
-    struct touched t = {.out = out};
+    struct touched t = {.out = out, .page_bytes = snapshot_page_bytes()};
     for (uint32_t i = 0; i < h->sections[SNAPSHOT_MAPS].count && !is_full(&t); i++) {
         if (maps[i].kind == SNAPSHOT_MAP_PRIVATE) {
             TRY(map_read(&t, pagemap, &maps[i]));

@@ -42,13 +42,12 @@ static void place_specials(const struct restore *r)
     }
 }
 
-static void drop_all(void)
+static void drop_all(const struct restore *r)
 {
     (void)restore_must(sys2(__NR_munmap, 0, SNAPSHOT_WINDOW_START), RESTORE_EXIT_MEMORY,
                        "unmap below the window");
-    (void)restore_must(
-        sys2(__NR_munmap, SNAPSHOT_WINDOW_END, SNAPSHOT_USER_END - SNAPSHOT_WINDOW_END),
-        RESTORE_EXIT_MEMORY, "unmap above the window");
+    (void)restore_must(sys2(__NR_munmap, SNAPSHOT_WINDOW_END, r->user_end - SNAPSHOT_WINDOW_END),
+                       RESTORE_EXIT_MEMORY, "unmap above the window");
 }
 
 /* Reads what is not a hole: the rest are zeros already. */
@@ -146,8 +145,8 @@ static void copy_ahead(const struct restore *r)
     const struct snapshot_map *last = m + restore_count(r, SNAPSHOT_MAPS);
     const struct snapshot_range *ranges = restore_rows(r, SNAPSHOT_RANGES);
     for (uint32_t i = 0; i < restore_count(r, SNAPSHOT_RANGES); i++) {
-        uint64_t at = (uint64_t)ranges[i].first * SNAPSHOT_PAGE_BYTES;
-        uint64_t end = at + (uint64_t)ranges[i].count * SNAPSHOT_PAGE_BYTES;
+        uint64_t at = (uint64_t)ranges[i].first * r->page_bytes;
+        uint64_t end = at + (uint64_t)ranges[i].count * r->page_bytes;
         while (m < last && at < end) {
             uint64_t behind = m->offset + (m->end - m->start);
             if (m->kind != SNAPSHOT_MAP_PRIVATE || behind <= at) {
@@ -191,7 +190,7 @@ void restore_memory(const struct restore *r)
 {
     const struct snapshot_map *maps = restore_rows(r, SNAPSHOT_MAPS);
     park_specials(r);
-    drop_all();
+    drop_all(r);
     for (uint32_t i = 0; i < restore_count(r, SNAPSHOT_MAPS); i++) {
         map_one(r, &maps[i]);
     }

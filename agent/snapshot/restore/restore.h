@@ -11,6 +11,8 @@
  *   tree.c     children: each is a fork that takes the same way, from memory.c on
  *   common.c   what they share
  *
+ * Assembly and registers are behind processor.h.
+ *
  * It runs in the cell, as its user, under its filter: a state that lies can harm that cell alone.
  * What cannot be done ends the process with one line on descriptor 2 and one of the exit codes.
  *
@@ -56,6 +58,8 @@ struct restore {
     int memory_fd;
     int log_fd;    /* the same; only while descriptors are made */
     uint64_t vdso; /* where the vdso is in this process; 0: nowhere */
+    uint64_t page_bytes;
+    uint64_t user_end; /* of the address space */
 };
 
 static inline const void *restore_rows(const struct restore *r, enum snapshot_section_kind section)
@@ -66,6 +70,11 @@ static inline const void *restore_rows(const struct restore *r, enum snapshot_se
 static inline uint32_t restore_count(const struct restore *r, enum snapshot_section_kind section)
 {
     return r->header->sections[section].count;
+}
+
+static inline const struct snapshot_header *restore_next_part(const struct snapshot_header *h)
+{
+    return (const void *)((const char *)h + h->part_bytes);
 }
 
 /* Whether there is no process but process 1. */

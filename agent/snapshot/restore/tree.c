@@ -56,11 +56,6 @@ static void advance(uint32_t *counter, uint32_t to)
     (void)sys3(__NR_futex, address_of(counter), FUTEX_WAKE, INT32_MAX);
 }
 
-static const struct snapshot_header *next_part(const struct snapshot_header *h)
-{
-    return (const void *)((const char *)h + h->part_bytes);
-}
-
 /* Counts this process, and wakes those who wait if the counter has reached `wanted`. */
 static void arrive(uint32_t *counter, uint32_t wanted)
 {
@@ -140,7 +135,7 @@ __attribute__((noreturn)) static void end_again(const struct restore *r)
 /* This process was told of its children's end then, and is not told again. */
 static void await_ended(const struct restore *r)
 {
-    for (const struct snapshot_header *h = r->first; h < r->end; h = next_part(h)) {
+    for (const struct snapshot_header *h = r->first; h < r->end; h = restore_next_part(h)) {
         if (h->parent == r->header->pid && (h->flags & SNAPSHOT_ENDED) != 0) {
             (void)restore_must(
                 sys6(__NR_waitid, P_PID, h->pid, 0, WEXITED | WNOWAIT | __WALL, 0, 0),
@@ -164,7 +159,7 @@ struct task {
 static struct task next_task(const struct restore *r, uint32_t above)
 {
     struct task found = {0};
-    for (const struct snapshot_header *h = r->first; h < r->end; h = next_part(h)) {
+    for (const struct snapshot_header *h = r->first; h < r->end; h = restore_next_part(h)) {
         const struct restore part = {.header = h};
         const struct snapshot_thread *t = restore_rows(&part, SNAPSHOT_THREADS);
         uint32_t count = restore_count(&part, SNAPSHOT_THREADS);
@@ -218,7 +213,7 @@ static void take_turn(struct restore *r, uint32_t before, const struct task *tas
 /* Only process 1 has none yet; its children have it from their parents. */
 static void open_tree(struct restore *r)
 {
-    (void)restore_must(sys6(__NR_mmap, RESTORE_TREE_AT, SNAPSHOT_PAGE_BYTES, PROT_READ | PROT_WRITE,
+    (void)restore_must(sys6(__NR_mmap, RESTORE_TREE_AT, r->page_bytes, PROT_READ | PROT_WRITE,
                             MAP_SHARED | MAP_ANONYMOUS | MAP_FIXED, UINT64_MAX, 0),
                        RESTORE_EXIT_MEMORY, "map what processes share");
     r->tree = (void *)(uintptr_t)RESTORE_TREE_AT;

@@ -16,9 +16,9 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 enum {
-    PAGE_BYTES = 4096,
     RUN_CHUNKS = 8, /* dealt out at once, so that each thread reads in order */
     PACKS_OPEN = 8, /* kept by each thread */
 };
@@ -147,23 +147,24 @@ static struct status lane_read(struct lane *l, const struct stored_chunk *c)
     return sealed_read(l->opening->reading, lane_pack(l, c->pack), c, l->sealed, &l->msg);
 }
 
-static bool is_zero_page(const uint8_t *page)
+static bool is_zero_page(const uint8_t *page, size_t page_bytes)
 {
-    return page[0] == 0 && memcmp(page, page + 1, PAGE_BYTES - 1) == 0;
+    return page[0] == 0 && memcmp(page, page + 1, page_bytes - 1) == 0;
 }
 
 /* Writes all but whole pages of zeros, which stay holes. */
 static struct status memory_write(int fd, const uint8_t *content, size_t size, uint64_t at,
                                   struct errmsg *msg)
 {
+    const size_t page_bytes = (size_t)getpagesize();
     for (size_t from = 0; from < size;) {
-        if (size - from >= PAGE_BYTES && is_zero_page(content + from)) {
-            from += PAGE_BYTES;
+        if (size - from >= page_bytes && is_zero_page(content + from, page_bytes)) {
+            from += page_bytes;
             continue;
         }
         size_t to = from;
-        while (to < size && (size - to < PAGE_BYTES || !is_zero_page(content + to))) {
-            to += size - to < PAGE_BYTES ? size - to : PAGE_BYTES;
+        while (to < size && (size - to < page_bytes || !is_zero_page(content + to, page_bytes))) {
+            to += size - to < page_bytes ? size - to : page_bytes;
         }
         if (!file_write_at(fd, bytes_of(content + from, to - from), at + from)) {
             return status_fail(msg, errno == ENOSPC ? STATUS_NOMEM : status_from_errno(errno),

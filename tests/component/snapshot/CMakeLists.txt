@@ -1,6 +1,6 @@
 # What is frozen: static, as small programs of functions are, and never with a sanitizer (its shadow memory is larger than any
 # snapshot).
-add_executable(snapshot_guest anonymous.c connections.c driver.c family.c guest.c listeners.c traits.c)
+add_executable(snapshot_guest anonymous.c connections.c driver.c family.c guest.c listeners.c processor_${SKEP_ARCHITECTURE}.c traits.c)
 target_compile_options(snapshot_guest PRIVATE -O2 -D_GNU_SOURCE)
 target_link_options(snapshot_guest PRIVATE -static)
 target_link_libraries(snapshot_guest PRIVATE project_warnings)
@@ -13,6 +13,10 @@ target_compile_definitions(snapshot_places PRIVATE SNAPSHOT_GUEST="$<TARGET_FILE
 add_dependencies(snapshot_places snapshot_guest skep_runner_python)
 
 skep_test(snapshot_engine_test SOURCES engine_test.c LINK snapshot_places LABELS sandbox)
+if(SKEP_ARCHITECTURE STREQUAL "arm64")
+  target_compile_options(snapshot_guest PRIVATE -mbranch-protection=standard)
+  skep_test(snapshot_arm64_test SOURCES arm64_test.c LINK snapshot_places LABELS sandbox)
+endif()
 skep_test(snapshot_frozen_test SOURCES frozen_test.c LINK snapshot_checkpoint LABELS sandbox)
 skep_test(snapshot_layer_test SOURCES layer_test.c LINK agent_layer LABELS sandbox)
 skep_test(snapshot_clones_test SOURCES clones_test.c LINK snapshot_places LABELS sandbox)

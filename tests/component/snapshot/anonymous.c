@@ -16,7 +16,8 @@
 #define MADV_GUARD_REMOVE 103
 #endif
 
-enum { PAGE = 4096, BYTES = 64 * PAGE, RUNS_MAX = 8 };
+#define BYTES (64 * PAGE)
+enum { RUNS_MAX = 8 };
 
 /* A row of its own: a page in front that cannot be read, BYTES of sevens, and as much behind that
  * cannot be read. */

@@ -12,11 +12,12 @@
 
 #include "agent/cell/common/cgroup.h"
 #include "agent/cell/filter/restored_memory.h"
-#include "agent/snapshot/format/layout.h"
+#include "agent/snapshot/format/address_space.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/auxv.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -210,6 +211,13 @@ static void a_restored_process_is_what_a_cold_one_is(void **state)
     same_answers("told");
 }
 
+/* On arm64, with the keys of pointer authentication, which the program cannot replace. */
+static void special_registers_survive(void **state)
+{
+    (void)state;
+    same_answers("processor");
+}
+
 static void signals_and_stacks_survive(void **state)
 {
     (void)state;
@@ -293,7 +301,9 @@ static void files_given_back_have_their_bytes(void **state)
     place_freeze(&cells, original, &image);
     void *clone = cells.restore(&image);
     place_ask(&cells, clone, "1", answer);
-    assert_string_equal(answer, " 0 0*4096 ELF 0*4096 1");
+    char wanted[64];
+    (void)snprintf(wanted, sizeof wanted, " 0 0*%d ELF 0*%d 1", getpagesize(), getpagesize());
+    assert_string_equal(answer, wanted);
     cells.stop(clone);
     cells.stop(original);
     world_image_close(&image);
@@ -303,16 +313,19 @@ static void files_given_back_have_their_bytes(void **state)
 static void new_memory_lies_apart(void **state)
 {
     (void)state;
-    const uint64_t middle = SNAPSHOT_USER_END / 2;
+    const uint64_t end = address_space_end(getauxval(AT_RANDOM));
+    const uint64_t middle = end / 2;
+    /* The filter's range is that of the architecture's largest address space. */
+    const uint64_t lowest = RESTORED_NEW_VALUE / (SNAPSHOT_USER_END / end);
     struct world_image image;
     char answer[PLACE_PACKET_BYTES];
     void *original = place_start_guest(&cells, "new");
     place_freeze(&cells, original, &image);
     place_ask(&cells, original, "1", answer);
-    assert_in_range(strtoull(answer, NULL, 10), middle, SNAPSHOT_USER_END);
+    assert_in_range(strtoull(answer, NULL, 10), middle, end);
     void *clone = cells.restore(&image);
     place_ask(&cells, clone, "1", answer);
-    assert_in_range(strtoull(answer, NULL, 10), RESTORED_NEW_VALUE, middle);
+    assert_in_range(strtoull(answer, NULL, 10), lowest, middle);
     cells.stop(clone);
     cells.stop(original);
     world_image_close(&image);
@@ -363,6 +376,7 @@ int main(void)
         cmocka_unit_test(mapped_files_survive),
         cmocka_unit_test(memory_at_two_addresses_stays_one),
         cmocka_unit_test(a_restored_process_is_what_a_cold_one_is),
+        cmocka_unit_test(special_registers_survive),
         cmocka_unit_test(signals_and_stacks_survive),
         cmocka_unit_test(families_survive),
         cmocka_unit_test(what_processes_share_stays_shared),

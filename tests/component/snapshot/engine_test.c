@@ -116,6 +116,13 @@ static void a_restored_process_is_what_a_cold_one_is(void **state)
     same_answers("traits");
 }
 
+/* On arm64, with the keys of pointer authentication, which the program cannot replace. */
+static void special_registers_survive(void **state)
+{
+    (void)state;
+    same_answers("processor");
+}
+
 static void signals_and_stacks_survive(void **state)
 {
     (void)state;
@@ -268,6 +275,7 @@ int main(void)
         cmocka_unit_test(mapped_files_survive),
         cmocka_unit_test(memory_at_two_addresses_stays_one),
         cmocka_unit_test(a_restored_process_is_what_a_cold_one_is),
+        cmocka_unit_test(special_registers_survive),
         cmocka_unit_test(signals_and_stacks_survive),
         cmocka_unit_test(python_functions_survive),
         cmocka_unit_test(families_survive),

@@ -18,7 +18,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { TEXT_BYTES = 512, PAGE = 4096 };
+enum { TEXT_BYTES = 512 };
 
 /* What a process or thread is asked by, and answers by. */
 struct line {
@@ -238,14 +238,14 @@ void sharing_prepare(void)
     board_open();
     line_open(&sharer);
     text_fd = open("/tmp/text", O_RDWR | O_CREAT, 0600);
-    must(ftruncate(text_fd, PAGE) == 0, "ftruncate");
+    must(ftruncate(text_fd, (off_t)PAGE) == 0, "ftruncate");
     with_name = share(text_fd);
-    for (int i = 0; i < PAGE; i++) {
+    for (size_t i = 0; i < PAGE; i++) {
         with_name[i] = (uint8_t)('a' + i % 26);
     }
     memory_fd = memfd_create("arena", MFD_CLOEXEC);
     int gone = open("/dev/shm/gone", O_RDWR | O_CREAT, 0600);
-    must(ftruncate(memory_fd, PAGE) == 0 && ftruncate(gone, PAGE) == 0, "ftruncate");
+    must(ftruncate(memory_fd, (off_t)PAGE) == 0 && ftruncate(gone, (off_t)PAGE) == 0, "ftruncate");
     with_descriptor = share(memory_fd);
     without_name = share(gone);
     must(unlink("/dev/shm/gone") == 0 && close(gone) == 0, "unlink");

@@ -89,7 +89,7 @@ static void heap_answer(const char *question)
 
 /* ---- ping: as little as possible ---- */
 
-static void ping_answer(const char *question)
+void ping_answer(const char *question)
 {
     say("%s", question);
 }
@@ -349,7 +349,7 @@ static void mapped_answer(const char *question)
 
 /* ---- mirrored: one memory at two addresses ---- */
 
-enum { PAGE = 4096, MIRRORS = 3 };
+enum { MIRRORS = 3 };
 static uint8_t *mirrors[MIRRORS][2];
 
 /* A ring whose end is its beginning, memory that is written to here and run there, and one that has
@@ -358,9 +358,9 @@ static void mirrored_prepare(void)
 {
     int ring = open("/dev/shm/ring", O_RDWR | O_CREAT, 0600);
     int code = memfd_create("code", 0);
-    must(ftruncate(ring, PAGE) == 0 && ftruncate(code, PAGE) == 0, "ftruncate");
+    must(ftruncate(ring, (off_t)PAGE) == 0 && ftruncate(code, (off_t)PAGE) == 0, "ftruncate");
     uint8_t *at = mmap(NULL, 2 * PAGE, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-    for (int i = 0; i < 2; i++) {
+    for (size_t i = 0; i < 2; i++) {
         mirrors[0][i] =
             mmap(at + i * PAGE, PAGE, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_FIXED, ring, 0);
         mirrors[1][i] =
@@ -411,12 +411,12 @@ static void signals_prepare(void)
     must(setitimer(ITIMER_REAL, &timer, NULL) == 0, "setitimer");
     const struct rlimit files = {.rlim_cur = 100, .rlim_max = 200};
     must(setrlimit(RLIMIT_NOFILE, &files) == 0, "setrlimit");
-    wiped = mmap(NULL, 8192, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-    shared = mmap(NULL, 8192, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    wiped = mmap(NULL, 2 * PAGE, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    shared = mmap(NULL, 2 * PAGE, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     must(wiped != MAP_FAILED && shared != MAP_FAILED, "mmap");
-    must(madvise(wiped, 8192, MADV_WIPEONFORK) == 0, "madvise");
-    memset(wiped, 9, 8192);
-    shared[4096] = 77;
+    must(madvise(wiped, 2 * PAGE, MADV_WIPEONFORK) == 0, "madvise");
+    memset(wiped, 9, 2 * PAGE);
+    shared[PAGE] = 77;
 }
 
 /* Grows the stack by about a megabyte. */
@@ -456,7 +456,7 @@ static void signals_answer(const char *question)
         _exit(0);
     }
     must(child > 0 && waitpid(child, NULL, 0) == child, "fork");
-    say("shared %d %d\n", shared[0], shared[4096]);
+    say("shared %d %d\n", shared[0], shared[PAGE]);
     double x = 0.1;
     for (int i = 0; i < 1000; i++) {
         x = x * 1.7 - (double)(int)(x * 1.7);
@@ -492,7 +492,7 @@ static void advice_answer(const char *question)
 {
     (void)question;
     unsigned sum = 0;
-    int result = madvise(advised + 4096, 1 << 20, MADV_DONTNEED);
+    int result = madvise(advised + PAGE, 1 << 20, MADV_DONTNEED);
     for (size_t i = 0; i < ADVICE_BYTES; i++) {
         sum += advised[i];
     }
@@ -624,11 +624,7 @@ static void window_prepare(void)
     must(mmap(at, 4096, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED, -1, 0) == at, "mmap");
 }
 
-static const struct {
-    const char *name;
-    void (*prepare)(void);
-    void (*answer)(const char *question);
-} actions[] = {
+static const struct action actions[] = {
     {"ping", NULL, ping_answer},
     {"new", NULL, new_answer},
     {"heap", heap_prepare, heap_answer},
@@ -672,20 +668,30 @@ static const struct {
     {"stopped", stopped_prepare, ping_answer},
     {"gap", gap_prepare, ping_answer},
     {"window", window_prepare, ping_answer},
+    {NULL, NULL, NULL},
 };
+
+static const struct action *action_find(const struct action *table, const char *name)
+{
+    for (; table->name != NULL; table++) {
+        if (strcmp(table->name, name) == 0) {
+            return table;
+        }
+    }
+    return NULL;
+}
 
 int main(int argc, char **argv)
 {
-    void (*act)(const char *question) = NULL;
-    for (size_t i = 0; i < sizeof actions / sizeof actions[0]; i++) {
-        if (argc == 2 && strcmp(argv[1], actions[i].name) == 0) {
-            act = actions[i].answer;
-            if (actions[i].prepare != NULL) {
-                actions[i].prepare();
-            }
-        }
+    const char *name = argc == 2 ? argv[1] : "";
+    const struct action *action = action_find(actions, name);
+    if (action == NULL) {
+        action = action_find(processor_actions, name);
     }
-    must(act != NULL, "usage: guest ACTION");
+    must(action != NULL, "usage: guest ACTION");
+    if (action->prepare != NULL) {
+        action->prepare();
+    }
     must(send(CHANNEL, "ready", 5, 0) == 5, "send");
     for (;;) {
         char question[PACKET_BYTES];
@@ -695,7 +701,7 @@ int main(int argc, char **argv)
         }
         question[got] = '\0';
         answer_size = 0;
-        act(question);
+        action->answer(question);
         say(" %llu", (unsigned long long)++served);
         must(send(CHANNEL, answer, answer_size, 0) == (ssize_t)answer_size, "send");
     }

@@ -2,10 +2,30 @@
 #ifndef TESTS_COMPONENT_SNAPSHOT_GUEST_H
 #define TESTS_COMPONENT_SNAPSHOT_GUEST_H
 
+#include <unistd.h>
+
+#define PAGE ((size_t)getpagesize())
+
+/* A row of a table of actions. The last row has no name. */
+struct action {
+    const char *name;
+    void (*prepare)(void);
+    void (*answer)(const char *question);
+};
+
 /* Ends the program with a line when something is not good. */
 void must(int good, const char *what);
 /* Adds to the answer. */
 __attribute__((format(printf, 1, 2))) void say(const char *format, ...);
+
+/* Repeats the question. */
+void ping_answer(const char *question);
+
+/* processor_ARCHITECTURE.c. Each has an action "processor", which reports its special registers. */
+extern const struct action processor_actions[];
+/* Spins in a restartable sequence until it is aborted, and counts that. */
+struct rseq;
+void sequence_run(struct rseq *r, volatile unsigned long *aborts);
 
 /* What family.c does: each prepares something and answers from it. */
 void family_prepare(void);

@@ -215,6 +215,7 @@ static void mediated_calls_have_a_handler(void **state)
         bool served = mediated || restored; /* in restored cells */
         served |= ask_of(filter_of_set_id(), rows[i].number, 3, S_ISUID, S_ISUID) == TO_SENTRY;
         served |= rows[i].class == SYSCALL_REFUSED && strstr(rows[i].name, "xattr") != NULL;
+        served |= rows[i].number == SYS_prctl && ARCH_AUDIT == AUDIT_ARCH_AARCH64; /* its keys */
         assert_int_equal(served, call_handler(rows[i].number) != NULL);
         bool partly = rows[i].number == SYS_setsockopt || strcmp(rows[i].name, "open") == 0 ||
                       rows[i].number == SYS_openat;

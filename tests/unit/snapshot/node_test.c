@@ -1,5 +1,6 @@
 /* What of a node a snapshot depends on. */
 #include "agent/snapshot/store/node.h"
+#include "common/architecture.h"
 #include "tests/unit/config/folder.h"
 
 enum { PACKAGED_S = 1700000000 };
@@ -7,7 +8,9 @@ enum { PACKAGED_S = 1700000000 };
 /* A root with one library, as a package of that size brings it, whenever it was installed. */
 static void root_put(const struct folder *f, const char *root, size_t size, time_t packaged_s)
 {
-    static const char *const folders[] = {"", "/usr", "/usr/lib", "/usr/lib/x86_64-linux-gnu"};
+    char libraries[64];
+    (void)snprintf(libraries, sizeof libraries, "/usr/lib/%s", architecture_own()->libraries);
+    const char *const folders[] = {"", "/usr", "/usr/lib", libraries};
     char name[PATH_BYTES];
     char path[PATH_BYTES];
     const struct timespec times[] = {{.tv_sec = packaged_s}, {.tv_sec = packaged_s}};

@@ -8,7 +8,6 @@
 enum { PACKAGED_S = 1700000000 };
 
 #define SITE "usr/local/lib/python3.11/dist-packages"
-#define LIBRARIES "usr/lib/x86_64-linux-gnu"
 
 static void open_two(struct folder *f)
 {
@@ -90,8 +89,8 @@ static void files_that_a_process_keeps_count(void **state)
         "etc/localtime",
         "etc/ssl/certs/ca-certificates.crt",
         "etc/ssl/openssl.cnf",
-        LIBRARIES "/blas/libblas.so.3",
-        LIBRARIES "/ossl-modules/legacy.so",
+        "usr/lib/" LIBRARIES "/blas/libblas.so.3",
+        "usr/lib/" LIBRARIES "/ossl-modules/legacy.so",
         SITE "/pippkg/core.py",
     };
     (void)state;
@@ -134,10 +133,10 @@ static void packages_of_the_system_count_by_their_time(void **state)
     struct folder f;
     (void)state;
     open_two(&f);
-    packaged_put(&f, "one", LIBRARIES "/libssl.so.3", "library", PACKAGED_S);
-    packaged_put(&f, "two", LIBRARIES "/libssl.so.3", "library", PACKAGED_S);
+    packaged_put(&f, "one", "usr/lib/" LIBRARIES "/libssl.so.3", "library", PACKAGED_S);
+    packaged_put(&f, "two", "usr/lib/" LIBRARIES "/libssl.so.3", "library", PACKAGED_S);
     expect_same(&f, true);
-    packaged_put(&f, "two", LIBRARIES "/libssl.so.3", "LIBRARY", PACKAGED_S + 1);
+    packaged_put(&f, "two", "usr/lib/" LIBRARIES "/libssl.so.3", "LIBRARY", PACKAGED_S + 1);
     expect_same(&f, false);
     folder_close(&f);
 }

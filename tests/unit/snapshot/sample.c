@@ -9,7 +9,7 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 
-enum { CODE = 0x400000, PAGE = SNAPSHOT_PAGE_BYTES };
+enum { CODE = 0x400000, PAGE = SAMPLE_PAGE_BYTES };
 
 static void add(struct snapshot_draft *d, enum snapshot_section_kind section, const void *rows,
                 size_t size)
@@ -34,22 +34,24 @@ static void add_memory(struct snapshot_draft *d)
          .protection = PROT_READ | PROT_WRITE,
          .flags = SNAPSHOT_MAP_ANONYMOUS},
         {.start = 0x7f0000000000,
-         .end = 0x7f0000001000,
+         .end = 0x7f0000000000 + PAGE,
          .offset = 4 * PAGE,
          .kind = SNAPSHOT_MAP_COPY,
          .protection = PROT_READ | PROT_WRITE,
          .flags = SNAPSHOT_MAP_SHARED},
         {.start = 0x7ffd00000000,
-         .end = 0x7ffd00021000,
+         .end = 0x7ffd00000000 + 33 * PAGE,
          .kind = SNAPSHOT_MAP_ZERO,
          .protection = PROT_READ | PROT_WRITE,
          .flags = SNAPSHOT_MAP_GROWS_DOWN | SNAPSHOT_MAP_LOCKED},
     };
-    const struct snapshot_guard guards[] = {{0x7f0000000000, 0x7f0000001000}};
-    const struct snapshot_share shares[] = {
-        {.start = 0x7f0000010000, .end = 0x7f0000012000, .fd = 17, .protection = PROT_READ}};
+    const struct snapshot_guard guards[] = {{0x7f0000000000, 0x7f0000000000 + PAGE}};
+    const struct snapshot_share shares[] = {{.start = 0x7f0000000000 + 16 * PAGE,
+                                             .end = 0x7f0000000000 + 18 * PAGE,
+                                             .fd = 17,
+                                             .protection = PROT_READ}};
     const struct snapshot_special specials[] = {
-        {.start = 0x7ffd10004000, .bytes = 2 * PAGE},
+        {.start = 0x7ffd10000000 + 4 * PAGE, .bytes = 2 * PAGE},
         {.start = 0x7ffd10000000, .bytes = 4 * PAGE},
     };
     add(d, SNAPSHOT_MAPS, maps, sizeof maps);
@@ -63,7 +65,7 @@ static void add_threads(struct snapshot_draft *d, uint32_t pid)
 {
     static const uint8_t registers[2 * SNAPSHOT_XSAVE_BYTES_MIN] = {0x7f, 0x03};
     const struct snapshot_thread threads[] = {
-        {.tid = pid, .registers = {[16] = CODE}, .fs_base = CODE + 2 * PAGE, .name = "main"},
+        {.tid = pid, .registers = {[16] = CODE}, .thread_pointer = CODE + 2 * PAGE, .name = "main"},
         {.tid = pid + 2,
          .registers = {[16] = CODE + 16},
          .signal_mask = 2,

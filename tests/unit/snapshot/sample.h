@@ -6,6 +6,8 @@
 #include "agent/snapshot/format/state.h"
 
 enum { SAMPLE_PROCESSES = 3 };
+/* The unit of its addresses: whole pages under every kernel of the architecture. */
+enum { SAMPLE_PAGE_BYTES = SNAPSHOT_PAGE_BYTES_MAX };
 
 /* The caller closes them. Always the same bytes. */
 void sample_drafts(struct snapshot_draft drafts[SAMPLE_PROCESSES]);

@@ -9,6 +9,7 @@
 #include "tests/unit/snapshot/sample.h"
 
 #include "agent/snapshot/format/host.h"
+#include "common/architecture.h"
 #include "common/cleanup.h"
 #include "common/mem.h"
 
@@ -16,6 +17,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 static enum status_code check(const struct buffer *b, struct errmsg *msg)
 {
@@ -35,16 +37,17 @@ static void a_whole_state_passes(void **state)
     assert_int_equal(sum.threads, 4);
     assert_int_equal(sum.maps, 10);
     assert_int_equal(sum.descriptors, 15);
-    assert_int_equal(sum.memory_bytes, 6 * SNAPSHOT_PAGE_BYTES);
-    assert_int_equal(sum.mapped_bytes, 2 * 0x26000);
+    assert_int_equal(sum.memory_bytes, 6 * SAMPLE_PAGE_BYTES);
+    assert_int_equal(sum.mapped_bytes, 2 * 38 * SAMPLE_PAGE_BYTES);
     buffer_close(&b);
 }
 
 static void a_working_set_can_be_set_and_changed(void **state)
 {
     (void)state;
-    static const struct snapshot_range sets[][2] = {
-        {{0, 2}, {4, 1}}, {{1, 5}}, {{0, 1}, {1, 1}}, {{5, 2}}};
+    const uint32_t last = 6 * SAMPLE_PAGE_BYTES / (uint32_t)getpagesize() - 1;
+    const struct snapshot_range sets[][2] = {
+        {{0, 2}, {4, 1}}, {{1, last}}, {{0, 1}, {1, 1}}, {{last, 2}}};
     struct buffer b = sample_state();
     struct errmsg msg = {""};
     for (size_t i = 0; i < sizeof sets / sizeof sets[0]; i++) {
@@ -112,19 +115,20 @@ static void version_4_has_these_bytes(void **state)
     X(h->start_stack = UINT64_MAX, "parts are out of place")                                       \
     X(MAP(h, 0).start += 1, "an invalid memory mapping (0)")                                       \
     X(MAP(h, 0).start = 0, "an invalid memory mapping (0)")                                        \
-    X(MAP(h, 1).start -= SNAPSHOT_PAGE_BYTES, "an invalid memory mapping (1)")                     \
+    X(MAP(h, 1).start -= SAMPLE_PAGE_BYTES, "an invalid memory mapping (1)")                       \
     X(MAP(h, 2).start = SNAPSHOT_WINDOW_START, "an invalid memory mapping (2)")                    \
-    X(MAP(h, 3).end = SNAPSHOT_USER_END + SNAPSHOT_PAGE_BYTES, "an invalid memory mapping (3)")    \
+    X(MAP(h, 3).end = SNAPSHOT_USER_END + SAMPLE_PAGE_BYTES, "an invalid memory mapping (3)")      \
     X(MAP(h, 3).kind = SNAPSHOT_MAP_PRIVATE, "an invalid memory mapping (3)")                      \
     X(MAP(h, 0).flags = SNAPSHOT_MAP_SHARED, "an invalid memory mapping (0)")                      \
     X(MAP(h, 0).protection = 8, "an invalid memory mapping (0)")                                   \
-    X(MAP(h, 2).offset += SNAPSHOT_PAGE_BYTES * 2, "content is out of place (2)")                  \
+    X(MAP(h, 2).offset += SAMPLE_PAGE_BYTES * 2, "content is out of place (2)")                    \
     X(MAP(h, 1).offset = 0, "content is out of place (1)")                                         \
     X(MAP(h, 1).flags |= SNAPSHOT_MAP_GROWS_DOWN, "an invalid memory mapping (1)")                 \
     X(GUARD(h, 0).start += 1, "an invalid guard region (0)")                                       \
     X(GUARD(h, 0).end = GUARD(h, 0).start, "an invalid guard region (0)")                          \
     X(SPECIAL(h, 0).bytes = 0, "page of the kernel is out of place (0)")                           \
-    X(SPECIAL(h, 0).start = UINT64_MAX - 4095, "page of the kernel is out of place (0)")           \
+    X(SPECIAL(h, 0).start = UINT64_MAX - (SAMPLE_PAGE_BYTES - 1),                                  \
+      "page of the kernel is out of place (0)")                                                    \
     X(SPECIAL(h, 1).start = MAP(h, 0).start, "page of the kernel is out of place (1)")             \
     X(SPECIAL(h, 1).start = SPECIAL(h, 0).start, "pages of the kernel overlap (1)")                \
     X(h->xsave_bytes = 8, "threads with incomplete state")                                         \
@@ -132,7 +136,7 @@ static void version_4_has_these_bytes(void **state)
     X(THREAD(h, 0).tid = 2, "threads with incomplete state")                                       \
     X(THREAD(h, 1).tid = 1, "an invalid thread (1)")                                               \
     X(THREAD(h, 1).tid = SNAPSHOT_TID_MAX + 1, "an invalid thread (1)")                            \
-    X(THREAD(h, 0).fs_base = UINT64_MAX, "an invalid thread (0)")                                  \
+    X(THREAD(h, 0).thread_pointer = UINT64_MAX, "an invalid thread (0)")                           \
     X(memset(THREAD(h, 0).name, 'x', 16), "an invalid thread (0)")                                 \
     X(THREAD(h, 1).nice = 20, "an invalid thread (1)")                                             \
     X(THREAD(h, 1).policy = 1, "an invalid thread (1)")                                            \
@@ -315,8 +319,11 @@ static void a_machine_has_facts(void **state)
     assert_string_equal(a.cpu, b.cpu);
     assert_string_equal(a.vdso, b.vdso);
     assert_int_equal(strlen(a.vdso), 32);
-    assert_string_equal(a.page, "4096");
-    assert_true(a.kernel[0] != '\0' && strncmp(a.cpu, "x86-64-v", 8) == 0);
+    char page[16];
+    (void)snprintf(page, sizeof page, "%d", getpagesize());
+    assert_string_equal(a.page, page);
+    const char *start = architecture_own() == &ARCHITECTURE_ARM64 ? "arm64, vectors" : "x86-64-v";
+    assert_true(a.kernel[0] != '\0' && strncmp(a.cpu, start, strlen(start)) == 0);
 }
 
 int main(void)

@@ -48,7 +48,7 @@ static void zeros_are_holes_and_the_memory_is_sealed(void **state)
     assert_true(status_is_ok(snapshot_store_get(k->store, &name, NULL, &c, &msg)));
     assert_int_equal(fstat(c.memory_fd, &st), 0);
     assert_int_equal(st.st_size, 8 * KIT_MIB + 4096);
-    assert_int_equal(st.st_blocks * 512, KIT_CHUNK + 2 * 4096);
+    assert_int_equal(st.st_blocks * 512, KIT_CHUNK + 2 * getpagesize());
     assert_int_equal(pwrite(c.memory_fd, "x", 1, 0), -1);
     assert_int_equal(ftruncate(c.memory_fd, 0), -1);
     void *map = mmap(NULL, 4096, PROT_READ | PROT_WRITE, MAP_PRIVATE, c.memory_fd, 0);
