@@ -22,9 +22,9 @@ NOT_TYPED = {
     "builds": "needs a package registry; e2e_base_image types it",
     "dashboard": "needs a browser",
     "deploy-from-any-machine": "needs a package registry",
-    "model-servers": "needs a package registry; e2e_model_servers runs its manifest and its client",
-    "models": "needs a package registry; e2e_real_models runs its manifests",
-    "packages": "needs a package registry",
+    "model-servers": "needs a package registry; e2e_model_servers runs its examples",
+    "models": "needs a package registry; e2e_real_models types it",
+    "packages": "needs a package registry; e2e_real_models types it",
     "vllm": "needs a package registry; e2e_vllm runs its examples",
 }
 

@@ -20,8 +20,8 @@ INSTALL_SECONDS = 600
 APP = "def app(environ, start):\n    start('200 OK', [])\n    return [b'good']\n"
 
 
-def block(language: str) -> str:
-    return re.search(rf"(?s)```{language}\n(.*?)```", GUIDE)[1]
+def block(language: str, start: str = "") -> str:
+    return re.search(rf"(?s)```{language}\n({re.escape(start)}.*?)```", GUIDE)[1]
 
 
 @unittest.skipUnless(shutil.which("micromamba"), "micromamba is not installed")
@@ -61,6 +61,15 @@ class ModelServers(ClusterCase):
     def test_cold_starts_wait_for_the_model(self) -> None:
         self.assertEqual(self.starts_from_zero(self.deploy_llama("scaling: {idle: 2s}\n")), [(200, "cold")] * STARTS)
 
+    def test_the_python_file_serves(self) -> None:
+        folder = Path(self.cluster.folder, "program")
+        write_files(folder, {"llama.py": block("python", "# llama.py").replace("cpu=2", "cpu=0.5")})
+        write_model(folder / "model.gguf")
+        self.cluster.skep("deploy", "llama.py", cwd=folder, timeout=INSTALL_SECONDS)
+        self.addCleanup(self.cluster.skep, "function", "delete", "llama-serve", "--yes")
+        site = Site(self.cluster, "llama-serve")
+        wait_for(lambda: self.chat(site) == 200, "llama-serve answers")
+
     def test_restores_have_the_model(self) -> None:
         site = self.deploy_llama("scaling: {idle: 2s}\n", snapshot=True)
         wait_for(lambda: b"offered" in self.cluster.skep("snapshot", "list", "llama").stdout, "a snapshot", 120)
@@ -96,7 +105,7 @@ class ModelServers(ClusterCase):
         self.assertEqual(made.returncode, 0, made.stderr.decode())
         # Not every resolver knows the names under localhost.
         resolver = "import socket\nlookup = socket.getaddrinfo\nsocket.getaddrinfo = lambda _, *more, **named: lookup('127.0.0.1', *more, **named)\n"
-        said = run([f"{client}/bin/python", "-c", resolver + block("python")], env={"OPENAI_BASE_URL": f"http://{site.host}/v1", "OPENAI_API_KEY": self.token})
+        said = run([f"{client}/bin/python", "-c", resolver + block("python", "from openai")], env={"OPENAI_BASE_URL": f"http://{site.host}/v1", "OPENAI_API_KEY": self.token})
         self.assertRegex(said.stdout.decode(), "^[a-z ]{32,}$", said.stderr.decode())
 
     def test_gunicorn_with_an_import_error_replaces_nothing(self) -> None:

@@ -6,9 +6,11 @@ import re
 import shutil
 from pathlib import Path
 
+import readme_model_test
 from cluster import ClusterCase, wait_for
 from host_python import INSTALL_SECONDS, NO_TELEMETRY, HostPython
 from projects import write_files
+from tutorials_test import OwnCluster
 from web_apps import Site
 
 PROGRAMS = Path(__file__).resolve().parent / "real_models"
@@ -24,6 +26,18 @@ messages = [{"role": "user", "content": "What is the capital of France?"}]
 for chunk in client.chat.completions.create(model="HuggingFaceTB/SmolLM2-135M-Instruct", messages=messages, max_tokens=16, temperature=0, stream=True):
     print(chunk.choices and chunk.choices[0].delta.content or "")
 """
+
+
+class Guides(OwnCluster):
+    EVERY_STEP, RETURN_SECONDS = False, INSTALL_SECONDS
+    VARIABLES = readme_model_test.Readme.VARIABLES
+
+    def test_the_guides_on_packages_and_models(self):
+        self.check("skep dev --detach", "...\n")
+        self.follow("docs/guides/packages.md")
+        self.follow("docs/guides/models.md")
+        self.check("skep dev stop", "...\n")
+        self.assert_nothing_is_left()
 
 
 class RealModels(ClusterCase):
@@ -63,8 +77,6 @@ class RealModels(ClusterCase):
 
     def example(self, space, *options):
         folder = shutil.copytree(GUIDE.parents[1] / "examples/embed", Path(self.cluster.folder, space))
-        for name in "skep.yaml", "main.py":
-            self.assertIn((folder / name).read_text(), GUIDE.read_text())
         manifest = folder / "skep.yaml"
         manifest.write_text(manifest.read_text().replace("name: embed", f"name: {space}/embed") + "scaling: {idle: 5s}\n")
         self.host.download("sentence-transformers/all-MiniLM-L6-v2")

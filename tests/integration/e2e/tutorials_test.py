@@ -52,6 +52,12 @@ class Pages(OwnCluster):
         self.check("skep dev stop", "...\n")
         self.assert_nothing_is_left()
 
+    def test_the_home_page_of_the_manual(self):
+        self.check("skep dev --detach", "...\n")
+        self.follow("docs/README.md")
+        self.check("skep dev stop", "...\n")
+        self.assert_nothing_is_left()
+
     def test_first_app(self):
         self.follow("docs/tutorials/first-app.md")
         self.assert_nothing_is_left()
