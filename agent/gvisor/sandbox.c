@@ -287,6 +287,15 @@ static _Noreturn void child(struct ends *e, int channel_fd, int image_fd, const 
 
 /* ---- In the parent ---- */
 
+static uint32_t host_threads_max(const struct cell_spec *spec)
+{
+    uint32_t threads = spec->pids_max * SANDBOX_THREADS_PER_PROCESS;
+    if (threads > SANDBOX_THREADS_MAX) {
+        threads = spec->pids_max > SANDBOX_THREADS_MAX ? spec->pids_max : SANDBOX_THREADS_MAX;
+    }
+    return threads + SANDBOX_PROCESSES;
+}
+
 static struct status cgroup_make(const struct cell_spec *spec, struct cgroup *cgroup,
                                  struct errmsg *msg)
 {
@@ -304,7 +313,7 @@ static struct status cgroup_make(const struct cell_spec *spec, struct cgroup *cg
             .exceeds_request = spec->memory_request_bytes != 0,
             .cpu_millis = spec->cpu_millis,
             .cpu_later = spec->cpu_later != 0,
-            .pids_max = spec->pids_max + SANDBOX_PROCESSES,
+            .pids_max = host_threads_max(spec),
             .io_bps = spec->io_bps,
             .swap_needed = (spec->walls_not_needed & WALL_BIT(CGROUP_SWAP)) == 0,
             .io_needed = (spec->walls_not_needed & WALL_BIT(CGROUP_IO)) == 0,

@@ -25,6 +25,10 @@ enum {
     /* What runsc, sentry and gofer need on top of the function's limits. */
     SANDBOX_MEMORY_BYTES = 64 << 20,
     SANDBOX_PROCESSES = 192,
+    /* The control group counts the host's threads. With ptrace, a process of the sandbox has a
+     * thread on the host for each of runsc's threads that has ever run that process. */
+    SANDBOX_THREADS_PER_PROCESS = 16,
+    SANDBOX_THREADS_MAX = 4096, /* The largest resources.processes: a cell may have as many. */
 };
 #define SANDBOX_PRIVATE "private"
 #define SANDBOX_SPEC SANDBOX_PRIVATE "/spec.json"

@@ -254,6 +254,23 @@ static void the_memory_limit_ends_the_sandbox_and_is_named(void **state)
     harness_close(&h);
 }
 
+/* Each process costs runsc several threads on the host. */
+static void processes_within_the_limit_all_run(void **state)
+{
+    (void)state;
+    NEEDS_RUNSC();
+    struct harness h;
+    open_guest(&h, "-c", "for i in $(seq 60); do sleep 600 & done; sleep 1; echo all started");
+    free(h.args[0]);
+    h.args[0] = strdup("/usr/bin/sh");
+    h.spec.pids_max = 64;
+    h.spec.memory_bytes = 256 << 20;
+    harness_run(&h);
+    assert_string_equal(h.end_event.message, "exit code 0");
+    assert_true(harness_log_has(&h, "all started\n"));
+    harness_close(&h);
+}
+
 static void tmp_is_full_at_its_size(void **state)
 {
     (void)state;
@@ -637,6 +654,7 @@ int main(void)
         cmocka_unit_test(what_a_sealed_log_says_is_on_no_disk),
         cmocka_unit_test(the_environment_of_a_running_sandbox_is_on_no_disk),
         cmocka_unit_test(the_memory_limit_ends_the_sandbox_and_is_named),
+        cmocka_unit_test(processes_within_the_limit_all_run),
         cmocka_unit_test(tmp_is_full_at_its_size),
         cmocka_unit_test(the_hosts_loopback_is_not_reachable),
         cmocka_unit_test(the_own_network_has_all_ports),
