@@ -105,7 +105,8 @@ class ModelServers(ClusterCase):
         self.assertEqual(made.returncode, 0, made.stderr.decode())
         # Not every resolver knows the names under localhost.
         resolver = "import socket\nlookup = socket.getaddrinfo\nsocket.getaddrinfo = lambda _, *more, **named: lookup('127.0.0.1', *more, **named)\n"
-        said = run([f"{client}/bin/python", "-c", resolver + block("python", "from openai")], env={"OPENAI_BASE_URL": f"http://{site.host}/v1", "OPENAI_API_KEY": self.token})
+        program = resolver + block("python", "from openai")
+        said = run([f"{client}/bin/python", "-c", program], env={"OPENAI_BASE_URL": f"http://{site.host}/v1", "OPENAI_API_KEY": self.token})
         self.assertRegex(said.stdout.decode(), "^[a-z ]{32,}$", said.stderr.decode())
 
     def test_gunicorn_with_an_import_error_replaces_nothing(self) -> None:
