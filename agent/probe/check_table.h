@@ -1,6 +1,6 @@
 /* Every check of the probe, a row each: X(function, "name", "what it tries"). The probe runs them
  * in this order, the agent expects an answer for each, and docs/operate/isolation-checks.md lists
- * the same (a test compares them). A name is never used again for something else: operators and
+ * the names (a test compares them). A name is never used again for something else: operators and
  * alerts know it. */
 #ifndef AGENT_PROBE_CHECK_TABLE_H
 #define AGENT_PROBE_CHECK_TABLE_H

@@ -89,7 +89,6 @@ struct probe_outcome {
 /* Runs check n (its row's number) in a child. */
 void probe_check_run(size_t n, const struct probe_targets *t, struct probe_outcome *out);
 const char *probe_check_name(size_t n);
-const char *probe_check_what(size_t n);
 
 /* Lays the bait of the other cell. False when that failed. */
 bool probe_bait_lay(const char *text);

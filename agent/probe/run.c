@@ -15,10 +15,10 @@
 #include <unistd.h>
 
 static const struct {
-    const char *name, *what;
+    const char *name;
     void (*run)(struct check *c);
 } checks[] = {
-#define CHECK_ROW(function, name, what) {name, what, check_##function},
+#define CHECK_ROW(function, name, what) {name, check_##function},
     PROBE_CHECKS(CHECK_ROW)
 #undef CHECK_ROW
 };
@@ -26,11 +26,6 @@ static const struct {
 const char *probe_check_name(size_t n)
 {
     return checks[n].name;
-}
-
-const char *probe_check_what(size_t n)
-{
-    return checks[n].what;
 }
 
 /* ---- Verdicts ---- */

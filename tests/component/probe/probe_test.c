@@ -436,25 +436,25 @@ static void a_wider_filter_is_noticed_in_a_writable_root(void **state)
 
 /* ---- The table ---- */
 
-static void the_docs_have_a_row_for_each_check(void **state)
+static void the_docs_name_each_check_and_no_other(void **state)
 {
     (void)state;
-    char row[256], *text = calloc(1, 1 << 18);
+    char name[256], *text = calloc(1, 1 << 18);
     FILE *f = fopen(ISOLATION_DOC, "re");
     assert_non_null(f);
     assert_true(fread(text, 1, (1 << 18) - 1, f) > 0);
     (void)fclose(f);
-    const char *at = text;
+    const char *at = strstr(text, "\n| the probe tries to | checks |\n");
+    assert_non_null(at);
     for (size_t i = 0; i < PROBE_CHECKS_COUNT; i++) {
-        (void)snprintf(row, sizeof row, "| `%s` | %s |\n", probe_check_name(i),
-                       probe_check_what(i));
-        at = strstr(at, row);
-        if (at == NULL) {
-            fail_msg("docs/operate/isolation-checks.md lacks, in this order: %s", row);
+        (void)snprintf(name, sizeof name, "`%s`", probe_check_name(i));
+        at = strchr(at, '`');
+        if (at == NULL || strncmp(at, name, strlen(name)) != 0) {
+            fail_msg("docs/operate/isolation-checks.md lacks, in this order: %s", name);
         }
-        at += strlen(row);
+        at += strlen(name);
     }
-    assert_null(strstr(at, "\n| `"));
+    assert_null(strchr(at, '`'));
     free(text);
 }
 
@@ -470,7 +470,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(no_check_gets_through_a_gpu_cell),
         cmocka_unit_test(no_check_gets_through_a_writable_root),
         cmocka_unit_test(a_wider_filter_is_noticed_in_a_writable_root),
-        cmocka_unit_test(the_docs_have_a_row_for_each_check),
+        cmocka_unit_test(the_docs_name_each_check_and_no_other),
     };
     cmocka_set_test_filter(argc > 1 ? argv[1] : "*");
     return cmocka_run_group_tests_name("probe", tests, NULL, NULL);
