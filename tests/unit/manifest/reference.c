@@ -43,20 +43,12 @@ static const char syntax[] =
     "|---|---|---|---|\n";
 
 static const char tail[] =
-    "\n## Placement\n\n"
-    "`anti_affinity` applies in both directions. A function that names itself runs at most one "
-    "instance per revision on a node.\n\n"
-    "## Data classes\n\n"
+    "\n## Data classes\n\n"
     "With `data_class: phi`, nodes encrypt the function's logs, and memory snapshots are not "
     "allowed. Payloads are encrypted at rest only with a\n"
     "[cluster key](../operate/encryption.md), so configure that key first.\n\n"
     "## Previewing a change\n\n"
-    "`skep deploy DIR --plan` prints `no changes`, or each changed key with its old and new "
-    "value:\n\n"
-    "    change function thumbnail: revision 3f1c0a9be2d4 -> 9a07c4d1e8f0\n"
-    "      timeout: 30s -> 1m\n"
-    "      env.QUALITY: changed (value not shown)\n\n"
-    "The line `code` appears if the files differ. With `-o json`, `changed` says whether the "
+    "`skep deploy DIR --plan` prints each changed key. With `-o json`, `changed` says whether the "
     "function would change, and `changes` lists the keys.\n";
 
 static void default_print(const struct manifest_key *k)
