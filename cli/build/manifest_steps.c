@@ -7,6 +7,7 @@
 #include "cli/build/step_lock.h"
 #include "cli/common/programs.h"
 #include "cli/deploy/deployment.h"
+#include "common/manifest/build_keys.h"
 #include "common/manifest/root.h"
 #include "common/manifest/step_needs.h"
 #include "common/mem.h"
@@ -302,14 +303,18 @@ struct status manifest_steps_add(struct step_writer *w, size_t first, size_t end
 struct status manifest_steps_check(struct step_writer *w)
 {
     const struct function_spec *spec = &w->planning.deployment->spec;
+    const char *prefix = "", *place = "the function's directory";
+    if (spec_has_context(spec)) {
+        prefix = build_text(&w->build, "%s/", spec->build_context);
+        place = build_text(&w->build, "the context %s", spec->build_context);
+    }
     for (size_t i = 0; i < spec->build_steps_count; i++) {
         const char *path = spec->build_steps[i].copy;
         struct stat st;
         if (path[0] != '\0' && strpbrk(path, "*?[$") == NULL && strstr(path, "lock") == NULL &&
-            lstat(build_path(&w->build, path), &st) != 0) {
-            return status_fail(w->planning.msg, STATUS_INVALID,
-                               "%s: copy: the function's directory has no %s", where_is(w, i),
-                               path);
+            lstat(build_path(&w->build, build_text(&w->build, "%s%s", prefix, path)), &st) != 0) {
+            return status_fail(w->planning.msg, STATUS_INVALID, "%s: copy: %s has no %s",
+                               where_is(w, i), place, path);
         }
     }
     return status_ok();

@@ -137,6 +137,15 @@ class Dockerfiles(ClusterCase):
             client.skep("deploy", folder, "--no-trial", *options, timeout=SECONDS)
             self.assertEqual(self.cluster.call(name).split(), [b"./copy", b"./go.mod", b"./lib/a.py"])
 
+    def test_a_manifests_step_copies_from_the_context(self) -> None:
+        folder, manifest = self.top / "parts", "name: parts\nimage: ./Dockerfile\nbuild: {context: ./api, steps: [{copy: %s, to: /word}]}\n"
+        write_files(folder, {"skep.yaml": manifest % "outer", "Dockerfile": "FROM base\nCMD cat /word\n", "outer": "", "api/inner": "inside"})
+        self.fails(USAGE, "deploy", folder, says="copy: the context api has no outer")
+        write_files(folder, {"skep.yaml": manifest % "inner"})
+        for options in [], ["--remote"]:
+            self.cluster.skep("deploy", folder, "--no-trial", *options, timeout=SECONDS)
+            self.assertEqual(self.cluster.call("parts"), b"inside")
+
     def test_each_client_takes_only_what_steps_read(self) -> None:
         laptop = Laptop(tempfile.mkdtemp(dir=self.top))
         laptop.environ["SKEP_CONTEXTS"] = self.cluster.contexts
