@@ -13,10 +13,13 @@ from record import PATIENCE_SECONDS, eventually, expect, say
 sys.path.insert(0, str(CLIENT))
 import skep  # noqa: E402
 
+NAMESPACES = ("red", "blue")
 TICK_SECONDS = 5
 # The retries outlast every disturbance, so no spawn may die.
 COMMON = {"runtime": "python", "resources": "{cpu: 50m, memory: 128Mi}", "scaling": "{max: 2, concurrency: 4, idle: 10s}", "timeout": "2m",
           "retries": "{max: 100, backoff: 200ms, cap: 2s}", "limits": "{poison: 100}"}
+HOOK = "[curl, -sS, --noproxy, '*', 'localhost:$PORT/%s']"
+# None removes a common key.
 FUNCTIONS = {
     "echo": {"secrets": "[word]"},
     "site": {"secrets": "[{name: word, env: WORD}]", "web": "{login: none}"},
@@ -27,6 +30,9 @@ FUNCTIONS = {
     "parent": {"calls": "[echo, job]"},
     "relay": {"calls": "[stream]"},
     "warm": {"secrets": "[word]", "snapshot": "memory", "scaling": "{max: 2, idle: 500ms}"},
+    "engine": {"runtime": None, "handler": None, "server": "[/usr/bin/python3, engine.py]", "web": "{login: none, ready: /health}",
+               "snapshot": "memory", "before_snapshot": HOOK % "sleep", "after_restore": HOOK % "wake", "startup_timeout": "3m",
+               "scaling": "{max: 2, idle: 500ms}"},
     "store": {"volumes": "{/v: {shared: files}}"},
     "gpu": {"resources": "{cpu: 50m, memory: 128Mi, gpu: {count: 1}}"},
     "box": {"secrets": "[word]", "isolation": "cell", "sandbox": "{max: 10, idle: 30s}", "scaling": "{idle: 10s}"},
@@ -55,10 +61,14 @@ def rows(cluster, *args):
     return answer if isinstance(answer, list) else [answer]
 
 
+def connect(cluster):
+    return skep.Client(**json.loads(pathlib.Path(cluster.contexts).with_name("web.json").read_text()))
+
+
 class App:
     def __init__(self, cluster, namespace):
         self.cluster, self.namespace = cluster, namespace
-        self.client = skep.Client(**json.loads(pathlib.Path(cluster.contexts).with_name("web.json").read_text()))
+        self.client = connect(cluster)
         self.versions = dict.fromkeys(FUNCTIONS, 0)  # the highest that was sent
         self.current, self.previous = {}, {}  # the acknowledged Deploy of each function
         self.secrets, self.secret = [], None  # all values that were sent, and the acknowledged one
@@ -85,10 +95,11 @@ class App:
         self.versions[function] += 1
         folder = pathlib.Path(self.cluster.folder, "code", self.namespace, function)
         folder.mkdir(parents=True, exist_ok=True)
-        shutil.copy(pathlib.Path(__file__).with_name("handlers.py"), folder)
+        for name in "handlers.py", "engine.py":
+            shutil.copy(pathlib.Path(__file__).with_name(name), folder)
         (folder / "built.py").write_text(f"NAMESPACE, FUNCTION, VERSION = {(self.namespace, function, self.versions[function])!r}\n")
         manifest = {"name": self.name(function), "handler": f"handlers.py:{function}", **COMMON, **FUNCTIONS[function], **settings}
-        (folder / "skep.yaml").write_text("".join(f"{key}: {value}\n" for key, value in manifest.items()))
+        (folder / "skep.yaml").write_text("".join(f"{key}: {value}\n" for key, value in manifest.items() if value))
         return folder
 
     def deploy(self, function, *options, **settings):

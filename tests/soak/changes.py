@@ -92,6 +92,35 @@ def canary_aborted(work, draw):
     _deploy(work, function)
 
 
+def _release_application(work):
+    """While the release is held, a call and its children must run the same version. Returns the release's last state."""
+    app, office = work.app, work.office
+    office.deploy("--canary", "50%", "--hold", "--no-wait")
+
+    def state():
+        return rows(app.cluster, "release", "status", office.names[0])[0]["state"]
+
+    def answered():
+        with contextlib.suppress(*INTERRUPTIONS):
+            versions = work.application(f"probe-{office.version}", 0)
+            assert len(set(versions)) == 1 or state() not in ("starting", "running", "held"), f"a call has mixed the versions {versions}"
+            return versions[0] == office.version
+
+    def ended():
+        app.cluster.skep("release", "promote", office.names[0], check=False, timeout=PATIENCE_SECONDS)
+        return (last := state()) not in OPEN and last
+
+    eventually(lambda: answered() or state() not in OPEN, "the canary revisions answer")
+    last = eventually(ended, f"the release of {office.names[0]} ends")
+    if last == "promoted":
+        eventually(answered, "the promoted revisions answer")
+    return last
+
+
+def application_released(work, _):
+    assert any(_release_application(work) == "promoted" for _ in range(CANARY_TRIES)), "no release was promoted"
+
+
 def secret_rotated(work, _):
     work.app.rotate_secret()
     await_secret(work)
@@ -113,4 +142,4 @@ def backup(work, _):
     assert summary["functions"] >= 2 * len(FUNCTIONS) and summary["queued"] + summary["done"] >= promised, f"{promised} spawns were acknowledged: {summary}"
 
 
-CHANGES = [deploy, remote_deploy, rollback, canary_promoted, canary_aborted, secret_rotated, backup]
+CHANGES = [deploy, remote_deploy, rollback, canary_promoted, canary_aborted, application_released, secret_rotated, backup]

@@ -5,6 +5,7 @@ import tempfile
 
 from app import FUNCTIONS, TICK_SECONDS, insist, rows
 from changes import await_current, await_secret, verify_backup
+from models import chunks_from_agents
 from record import PATIENCE_SECONDS, eventually, expect
 
 GAUGES_OF_SCHEDULERS = ("skep_calls_queued", "skep_calls_running", "skep_streams_open", "skep_durable_queued", "skep_responses_waiting_bytes",
@@ -72,15 +73,27 @@ def builds_are_current(work):
         build.await_current()
 
 
+def model_is_current(work):
+    """The check also ends the minimum, so that the cluster can become idle."""
+    work.weights.await_current()
+    work.weights.end_minimum()
+
+
+def removed_colleagues_stay_out(work):
+    work.colleagues.verify_removed()
+
+
 def saves_are_as_acknowledged(work):
     work.saves.verify_kept()
-    expect({saved.name for saved in work.saves.function.saved()} - work.saves.undeleted, set(), "deleted saves that are listed")
+    await_none(lambda: {row["name"] for row in rows(work.app.cluster, "saved", "list", "--in", work.app.namespace)} - work.saves.undeleted,
+               "deleted and expired saves that are listed")
 
 
 def no_temporary_function_is_left(work):
     """Of runs, build steps and skep volume, with their secrets. The builders of remote deploys stay by design."""
     app = work.app
-    permanent = {"function": {work.root.name, work.saves.name, *map(app.name, [*FUNCTIONS, *work.builds, "skep.deploy", "skep.build"])},
+    permanent = {"function": {work.root.name, work.saves.name, work.weights.name, *work.office.names,
+                              *map(app.name, [*FUNCTIONS, *work.builds, "skep.deploy", "skep.build"])},
                  "secret": {app.name("word")}}
     await_none(lambda: [(kind, row["name"]) for kind, names in permanent.items() for row in rows(app.cluster, kind, "list", "--in", app.namespace)
                         if row["name"] not in names], "temporary functions and secrets that are left")
@@ -102,7 +115,8 @@ def no_invocation_is_open_or_dead(work):
 
 
 OF_NAMESPACES = [spawns_have_their_outputs, deploys_are_current, secret_is_current, volume_has_its_files, schedule_fired_once_for_each_time,
-                 builds_are_current, saves_are_as_acknowledged, no_temporary_function_is_left, no_hold_is_left, no_invocation_is_open_or_dead]
+                 builds_are_current, model_is_current, removed_colleagues_stay_out, saves_are_as_acknowledged,
+                 no_temporary_function_is_left, no_hold_is_left, no_invocation_is_open_or_dead]
 
 
 # ---- Of the cluster ----
@@ -139,8 +153,12 @@ def scheduled_backup_is_whole(daemons):
     verify_backup(daemons.cluster, "latest")
 
 
+def nodes_have_relayed_layers(daemons):
+    assert any(chunks_from_agents(daemons.cluster, node) for node in daemons.agents), "no node has fetched from another node"
+
+
 def all_daemons_run(daemons):
     daemons.await_health()
 
 
-OF_CLUSTER = [no_slot_is_left, no_alert_is_left, scheduled_backup_is_whole]
+OF_CLUSTER = [no_slot_is_left, no_alert_is_left, scheduled_backup_is_whole, nodes_have_relayed_layers]

@@ -6,11 +6,11 @@ import signal
 import time
 
 from app import rows
-from cluster import STABLE_ELECTION_TIMEOUT, pid_alive
+from cluster import STABLE_ELECTION_TIMEOUT, free_ports, pid_alive, run
 from record import eventually
 
 GPUS = "gpu: {simulate: [{model: T4, memory: 16Gi, count: 2}]}\n"
-GATEWAY = "w1"
+GATEWAYS = ("w1", "w2")
 
 
 class Daemons:
@@ -20,7 +20,7 @@ class Daemons:
         self.agents = [f"n{number + 1}" for number in range(cluster.agents)]
         self._joined = len(self.schedulers)
         self._started = {}  # by name: the process ID, and the time
-        for name in self.schedulers + self.agents + [GATEWAY]:
+        for name in self.schedulers + self.agents + [GATEWAYS[0]]:
             self._note(name)
 
     def _note(self, name):
@@ -32,6 +32,18 @@ class Daemons:
             with open(os.path.join(self.cluster.data, name, "config.yaml"), "a", encoding="utf-8") as f:
                 f.write(GPUS)
             self.start(name)
+
+    def add_gateway(self):
+        """Only the first gateway has the port of web functions."""
+        cluster, name, (port,) = self.cluster, GATEWAYS[1], free_ports(1)
+        folder = os.path.join(cluster.data, name)
+        token = cluster.skep("ca", "token", "--role", "web", "--name", name).stdout
+        run([os.path.join(cluster.programs, "skep-web"), "join", "--token-file", "-", "--name", name, "--data", f"{folder}/data",
+             "--config-out", f"{folder}/config.yaml"], input=token).check_returncode()
+        with open(f"{folder}/config.yaml", "a", encoding="utf-8") as f:
+            f.write(f"http: {{listen: '127.0.0.1:{port}'}}\n")
+        cluster.adopt("web", name, cluster.spawn_daemon("web", name), port)
+        self._note(name)
 
     def check(self):
         ended = [name for name, (pid, _) in self._started.items() if not pid_alive(pid)]
@@ -73,9 +85,10 @@ class Daemons:
             self.check()
             members = {row["name"]: (row["role"], row["health"]) for row in self.cluster.status()}
             return (members == dict.fromkeys(self.schedulers, ("voter", "healthy"))
-                    and [row["state"] for row in rows(self.cluster, "node", "list")] == ["ready"] * len(self.agents))
+                    and [row["state"] for row in rows(self.cluster, "node", "list")] == ["ready"] * len(self.agents)
+                    and [row["state"] for row in rows(self.cluster, "gateway", "list")] == ["ready"] * len(GATEWAYS))
 
-        eventually(healthy, "all schedulers are healthy and all nodes ready")
+        eventually(healthy, "all schedulers are healthy, and all nodes and gateways ready")
 
     def report(self, when):
         print(f"daemons {when}:")

@@ -7,10 +7,11 @@ import shutil
 import signal
 import time
 
-from app import rows
+from app import NAMESPACES, connect, rows
 from cluster import run
-from daemons import GATEWAY
-from record import PATIENCE_SECONDS, eventually, say
+from daemons import GATEWAYS
+from interruptions import INTERRUPTIONS, REQUEST_SECONDS
+from record import PATIENCE_SECONDS, eventually, expect, say
 from small_disk import SmallDisk
 
 # How long a fault lasts: less and more than an election, a node's lease (3 s), and a volume's lease (20 s). Nothing is concluded from the time.
@@ -82,7 +83,20 @@ def agent_killed(daemons, draw):
 
 
 def gateway_killed(daemons, draw):
-    _kill(daemons, GATEWAY, draw)
+    """Each in turn. A client that knows both gateways must go on at the other."""
+    function = connect(daemons.cluster).function(f"{NAMESPACES[0]}/echo")
+
+    def answer():
+        with contextlib.suppress(*INTERRUPTIONS):
+            return function.call("probe", timeout=REQUEST_SECONDS)
+
+    for name in GATEWAYS:
+        eventually(answer, "the client learns the gateways")
+        daemons.kill(name)
+        expect(eventually(answer, f"a call without {name}")["input"], "probe", "the answer")
+        _last(name, draw)
+        daemons.start(name)
+        daemons.await_health()
 
 
 def instances_killed(daemons, _):
@@ -113,7 +127,7 @@ def agent_frozen(daemons, draw):
 
 
 def gateway_frozen(daemons, draw):
-    _freeze(daemons, GATEWAY, draw)
+    _freeze(daemons, draw.choice(GATEWAYS), draw)
 
 
 def scheduler_disk_full(daemons, draw):
@@ -125,7 +139,7 @@ def agent_disk_full(daemons, draw):
 
 
 def scheduler_replaced(daemons, _):
-    """The oldest one dies and loses its disk. The agents learn the new member themselves, and an operator tells the gateway and skep."""
+    """The oldest one dies and loses its disk. The agents learn the new member themselves, and an operator tells the gateways and skep."""
     cluster, old = daemons.cluster, daemons.schedulers.pop(0)
 
     def members_after(*command):
@@ -139,10 +153,11 @@ def scheduler_replaced(daemons, _):
     say(f"    {new} instead of {old}")
     eventually(lambda: new in members_after("add", new, "--address", address), f"{new} is a member")
     cluster.add_to_context(address, instead_of=cluster.address(old))
-    daemons.kill(GATEWAY)
-    config = pathlib.Path(cluster.data, GATEWAY, "config.yaml")
-    config.write_text(config.read_text().replace(cluster.address(old), address))
-    daemons.start(GATEWAY)
+    for name in GATEWAYS:
+        daemons.kill(name)
+        config = pathlib.Path(cluster.data, name, "config.yaml")
+        config.write_text(config.read_text().replace(cluster.address(old), address))
+        daemons.start(name)
 
 
 FAULTS = [leader_killed, follower_killed, agent_killed, gateway_killed, instances_killed, leader_frozen, follower_frozen, agent_frozen, gateway_frozen,

@@ -30,6 +30,7 @@ def everything_can_be_deleted(daemons):
     for row in rows(cluster, "function", "list"):
         cluster.skep("function", "delete", row["name"], "--yes")
     insist(cluster, "image", "delete", BASE, "--yes")
+    insist(cluster, "image", "gc")  # Unused layers of weights otherwise stay until their space is needed.
 
 
 def no_image_is_left(daemons):

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A soak of the whole product: three schedulers, three agents and the gateway serve all kinds of work in two namespaces (work.py).
+"""A soak of the whole product: three schedulers, three agents and two gateways serve all kinds of work in two namespaces (work.py).
 Meanwhile one thread deploys and backs up (changes.py), and another kills, freezes, fills disks and replaces schedulers (failures.py).
 
 No answer may be wrong, no daemon may end by itself, and work must go on after each fault. At the end, all that was acknowledged must be
@@ -25,7 +25,7 @@ import time
 
 import checks
 import leftovers
-from app import App, insist
+from app import NAMESPACES, App, insist
 from changes import CHANGES
 from cluster import STABLE_ELECTION_TIMEOUT, Cluster
 from daemons import Daemons
@@ -34,7 +34,6 @@ from record import Record, say
 from roots import import_base
 from work import KINDS, QUICK, Work, await_progress
 
-NAMESPACES = ("red", "blue")
 SKIPPED = 77
 MINUTES_PER_ROUND = 10
 FAULT_PAUSE_SECONDS, CHANGE_PAUSE_SECONDS = 3, 8
@@ -49,6 +48,7 @@ class Soak:
 
     def prepare(self):
         self.daemons.add_gpus()
+        self.daemons.add_gateway()
         self.daemons.await_health()
         backups = os.path.join(self.cluster.folder, "backups")
         os.mkdir(backups)
@@ -136,6 +136,8 @@ def main():
     say(f"soak: seed {options.seed}, {options.minutes:g} minutes")
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     cluster, record = Cluster(schedulers=3, agents=3, election_timeout=STABLE_ELECTION_TIMEOUT, gvisor=False), Record()
+    cluster.environ["XDG_CACHE_HOME"] = os.path.join(cluster.folder, "cache")
+    os.environ["SKEP_CONTEXTS"] = cluster.contexts  # Clients save the list of gateways beside that file.
     try:
         cluster.start()
         record.attempt("soak", Soak(cluster, record, options.seed, options.minutes).run)

@@ -12,9 +12,12 @@ import threading
 from collections.abc import Callable
 
 from app import skep
+from applications import Office, Workshop
 from builds import SETTINGS, Build
 from cluster import DENIED, DONE, USAGE
+from colleagues import Colleagues
 from interruptions import INTERRUPTIONS, REQUEST_SECONDS, Interrupted
+from models import Model
 from record import PATIENCE_SECONDS, eventually, expect
 from roots import WritableRoot
 from runs import run_app
@@ -24,7 +27,8 @@ from web_apps import Site
 # The pause after each piece, in seconds.
 KINDS = {"call": 0.2, "cli_call": 2, "http": 0.2, "stream": 1, "spawn": 0.3, "delayed_spawn": 3, "retried_spawn": 3, "large_spawn": 20,
          "nested_call": 1, "nested_spawn": 3, "snapshot": 5, "volume": 1, "volume_spawn": 5, "sandbox": 6, "gpu": 2,
-         "nested_stream": 2, "writable_root": 10, "saved_sandbox": 10, "steps_build": 25, "dockerfile_build": 25, "run": 30, "killed_run": 60}
+         "nested_stream": 2, "writable_root": 10, "saved_sandbox": 10, "steps_build": 25, "dockerfile_build": 25, "run": 30, "killed_run": 60,
+         "server_snapshot": 8, "model": 45, "application": 10, "workshop": 30, "colleague": 20}
 # These pause briefly and wait for no lease.
 QUICK = ("call", "cli_call", "http", "stream", "spawn", "nested_call", "volume", "gpu")
 STREAM_ITEMS = 20
@@ -52,17 +56,20 @@ class Promise:
 
 class Work:
     def __init__(self, app, record):
-        self.app, self.record, self.site = app, record, Site(app.cluster, app.name("site"))
+        self.app, self.record = app, record
+        self.sites = {function: Site(app.cluster, app.name(function)) for function in ("site", "engine")}
         self.promises = {}  # by invocation ID
         self.files = {}  # the acknowledged writes to the shared volume
         self.root, self.saves = WritableRoot(app), Saves(app)
         self.builds = {form: Build(app, form) for form in SETTINGS}
+        self.weights, self.office, self.sandboxes, self.colleagues = Model(app), Office(app), Workshop(app), Colleagues(app)
         self._ends = threading.Event()
         self._threads = [threading.Thread(target=self._run, args=(kind,), daemon=True) for kind in KINDS]
 
     def start(self):
         self.root.install()
         self.saves.install()
+        self.office.deploy("--no-trial")
         for thread in self._threads:
             thread.start()
 
@@ -111,15 +118,18 @@ class Work:
             raise Interrupted(f"exit code {result.returncode}")
         self.app.verify("echo", text, json.loads(result.stdout))
 
-    def http(self, text, _):
+    def _post(self, function, text):
         try:
-            response = self.site.request("POST", "/", json.dumps(text))
+            response = self.sites[function].request("POST", "/", json.dumps(text))
         except (OSError, http.client.HTTPException) as error:
             raise Interrupted(type(error).__name__) from None
         if response.status in (502, 503, 504):
             raise Interrupted(f"status {response.status}")
         expect(response.status, 200, f"the status of {response.body!r:.300}")
-        return self.app.verify("site", text, json.loads(response.body))
+        return self.app.verify(function, text, json.loads(response.body))
+
+    def http(self, text, _):
+        return self._post("site", text)
 
     def stream(self, text, _):
         count = 0
@@ -181,12 +191,17 @@ class Work:
             count += 1
         expect(count, STREAM_ITEMS, "the items of a nested stream that ended without an error")
 
-    def snapshot(self, text, _):
-        answer = self._call("warm", text)
+    def _verify_memory(self, text, answer):
         table = hashlib.shake_128(self.app.namespace.encode()).digest(1 << 20)
         expect(answer["digest"], hashlib.sha256(table + text.encode()).hexdigest(), "the memory of the instance")
         if not answer["restored"]:
             raise Interrupted("cold start")
+
+    def snapshot(self, text, _):
+        self._verify_memory(text, self._call("warm", text))
+
+    def server_snapshot(self, text, _):
+        self._verify_memory(text, self._post("engine", text))
 
     def _write(self, name):
         """Returns a request that also reads an acknowledged file, and the check of its answer."""
@@ -240,6 +255,18 @@ class Work:
 
     def killed_run(self, text, _):
         run_app(self.app, text, killed=True)
+
+    def model(self, text, number):
+        self.weights.piece(text, number)
+
+    def application(self, text, _):
+        return self.office.piece(text)
+
+    def workshop(self, text, _):
+        self.sandboxes.piece(text)
+
+    def colleague(self, text, _):
+        self.colleagues.piece(text)
 
 
 def await_progress(works, kinds):
