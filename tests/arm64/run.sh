@@ -46,6 +46,19 @@ emulate_e2e() {
     emulate "${options[@]}" env -C "$top/tests/integration/e2e" PYTHONPATH="$top/tests/lib:$top/tests/arm64" python3 -B -m unittest -v "$@"
 }
 
+# emulate_snapshot_tests [--16k] NAME...: builds and runs snapshot_NAME_test. The handlers of these tests import numpy.
+emulate_snapshot_tests() {
+    local options=() targets
+    if [ "$1" = --16k ]; then
+        options=("$1")
+        shift
+    fi
+    mapfile -t targets < <(printf 'snapshot_%s_test\n' "$@")
+    cross_build "${targets[@]}"
+    [ -d "$build/numpy" ] || pip3 install --quiet --only-binary :all: --platform manylinux2014_aarch64 --target "$build/numpy" numpy==1.26.4
+    emulate "${options[@]}" "$top/tests/arm64/snapshots.sh" "$@"
+}
+
 usage() {
     echo "usage: tests/arm64/run.sh STEP... | [--16k] -- COMMAND..." >&2
     echo "steps: $(basename -s .sh "$top"/tests/arm64/steps/*.sh | paste -sd ' ')" >&2

@@ -115,7 +115,7 @@ static void shrink(uint8_t *at)
 static void leave_zeros(uint8_t *at)
 {
     const int flags = MREMAP_MAYMOVE | MREMAP_DONTUNMAP;
-    (void)say_remapped(mremap(at, BYTES, BYTES, flags), BYTES);
+    (void)say_remapped(mremap(at, BYTES, BYTES, flags, NULL), BYTES);
     say_bytes(at, BYTES);
 }
 

@@ -259,7 +259,7 @@ static void damaged_connections_are_refused(void **state)
     REFUSED(ends[0].position = 4, "an invalid descriptor (30)");
     REFUSED(ends[0].bytes -= 1, "an invalid descriptor (30)");
     REFUSED(ends[1].bytes += 1, "an invalid descriptor (31)");
-    REFUSED(ends[1].offset = SNAPSHOT_TCP_UNREAD_BYTES_MAX, "an invalid descriptor (31)");
+    REFUSED(ends[1].offset = 6 * SAMPLE_PAGE_BYTES, "an invalid descriptor (31)");
     REFUSED(ends[0].other = 32, "without its other end (30)");
     REFUSED(ends[0].other = SNAPSHOT_FD_NONE, "without its other end (31)");
     REFUSED(ends[1].kind = SNAPSHOT_FD_SECOND, "without its other end (30)");
