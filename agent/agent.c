@@ -4,6 +4,7 @@
 #include "agent/cell/common/walls_probe.h"
 #include "agent/precedence.h"
 #include "agent/save/saver.h"
+#include "common/architecture.h"
 #include "common/check.h"
 #include "common/host_programs.h"
 #include "common/log.h"
@@ -186,6 +187,7 @@ static struct status open_core(struct agent *a, struct errmsg *msg)
         .cpu_millis = a->config->cpu_millis,
         .memory_bytes = memory_capacity(a),
         .processors = uv_available_parallelism(),
+        .architecture = architecture_own()->name,
         .probe = a->paths->probe != NULL,
         .labels = a->labels,
         .labels_count = a->config->labels_count,

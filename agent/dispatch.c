@@ -686,6 +686,8 @@ static void reply_take(struct agent *a, uint64_t peer, const struct message *m)
         dispatch_dial(a, m->reply.leader);
     } else if (m->request == 0 && m->reply.code == STATUS_EXISTS) {
         LOG_ERROR("another agent has this node's name", LOG_STR("why", m->reply.message));
+    } else if (m->request == 0 && m->reply.code == STATUS_CONFLICT) {
+        LOG_ERROR("the leader refuses this node", LOG_STR("why", m->reply.message));
     } else {
         core_take(a, peer, m);
     }

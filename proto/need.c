@@ -32,7 +32,7 @@ enum { SIZES_BY_GPUS_SINCE = 21, SIZES_OMITTED_ALL_OF_20 = (1 << 10) - 1 };
     S("vuln.medium", 8) S("vuln.low", 8) S("vuln.scan_every", 8) S("functions.domain", 11) \
     S("calls.offline_for", 16) S("namespaces.logs", 16) S("volumes.shared", 17) \
     S("images.builder", 19) S("sandboxes.domain", 20) S("namespaces.egress", 20) \
-    S("gpu.names", 20) S("volumes.size", 21)
+    S("gpu.names", 20) S("volumes.size", 21) S("cluster.architecture", 21)
 /* The same for the last word of namespace.NAME.WORD. */
 #define SINCE_NAMESPACE_SETTINGS(S)                                                                \
     S(".weight", 7, QUOTA) S(".cpu", 7, QUOTA) S(".memory", 7, QUOTA) S(".gpus", 7, QUOTA)         \

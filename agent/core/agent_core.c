@@ -180,6 +180,7 @@ static struct status node_register(struct agent_core *c, uint64_t now_us, const 
                           .gvisor_why = c->gvisor_why,
                           .probe = c->config.probe,
                           .python = c->config.python,
+                          .architecture = c->config.architecture,
                           .no_images = "",
                           .writable_root = has_writable_root(c),
                           .writable_root_why =

@@ -129,6 +129,7 @@ struct agent_core_config {
     uint32_t walls_not_needed; /* wall_set of common/wall.h, said at each registration */
     bool egress;               /* can give instances a network */
     char python[8];            /* as in node_register */
+    const char *architecture;  /* likewise; NULL: x86-64 */
     /* Why the node offers no writable root; borrowed. NULL or empty: it offers one. */
     const char *no_writable_root;
     uint32_t id_ranges; /* each instance with a writable root takes a range */

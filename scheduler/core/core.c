@@ -63,6 +63,7 @@
 #include "scheduler/core/stats/activity.h"
 #include "scheduler/core/stats/activity_copies.h"
 #include "scheduler/state/audit_rows.h"
+#include "scheduler/state/cluster_architecture.h"
 #include "scheduler/state/personal_tokens.h"
 
 #include <stdio.h>
@@ -480,6 +481,10 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
         instances_forget(c, cmd->command_namespace_end.name);
         namespace_deleted(c, cmd->command_namespace_end.name);
     }
+    if (cmd->type == COMMAND_SETTING && status_is_ok(s) &&
+        strcmp(cmd->command_setting.key, ARCHITECTURE_SETTING) == 0) {
+        nodes_follow_architecture(c, now);
+    }
     if (cmd->type == COMMAND_FUNCTION_RESTART && status_is_ok(s)) {
         restart_applied(c, now, cmd);
     }
@@ -520,6 +525,7 @@ void core_role(struct core *c, struct core_time now, bool leader, uint64_t term,
     }
     if (c->leader) {
         c->leader = false;
+        c->architecture_chosen = NULL;
         alerts_clear(c);
         webhook_posts_clear(c);
         gateways_forget(c, 0);

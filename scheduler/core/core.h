@@ -96,6 +96,7 @@ struct core_config {
     uint32_t calls_max;               /* held at once for one function; 0: CORE_CALLS_MAX */
     uint64_t payload_files_bytes_max; /* limits.payloads; 0: no limit */
     struct core_access access;
+    const struct architecture *architecture; /* of this scheduler; NULL: x86-64 */
 };
 
 enum {

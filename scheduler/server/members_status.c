@@ -3,6 +3,7 @@
 #include "common/log.h"
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/access/gateway_members.h"
+#include "scheduler/core/model/architecture_choice.h"
 #include "scheduler/core/model/node_images.h"
 #include "scheduler/server/base/server_internal.h"
 #include "scheduler/server/deploy/chunk_pull.h"
@@ -28,7 +29,7 @@ static void protocol_text(const struct version_range *r, char out[VERSION_TEXT_B
 }
 
 enum {
-    ROW_FIELDS = 27,
+    ROW_FIELDS = 28,
     STORAGE_NUMBERS = 7,
     STORAGE_FIELDS = STORAGE_NUMBERS + 2,
     WEB_BUILDS_BYTES = 2048,
@@ -159,6 +160,7 @@ static void row_put(struct server *s, const struct replica_member *m, const stru
         {"cluster_version_possible", all->possible, 1},
         {"cluster_version_why", all->upgrade.why, 0},
         {"oldest_agent_version", all->oldest_agent, 1},
+        {"architecture", architecture_choice_get(s->core)->name, 0},
         {"bootstrapping", truth(all->upgrade.bootstrapping || seals_wait(s, COMMAND_SETTING)), 2},
         {"access_mode", access_mode_name(core_access_mode(s->core)), 0},
         {"encrypted", truth(s->seals != NULL), 2},

@@ -1,6 +1,7 @@
 /* The scheduler as a whole: opens its parts in their order, gives them time, and stops them in the
  * reverse order. session_events.c has the connections, and core_env.c what lies between the core
  * and the replica. */
+#include "common/architecture.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/memory_limit.h"
@@ -137,7 +138,8 @@ static struct status open_parts(struct server *s, struct errmsg *msg)
     env.data = s;
     const struct core_config core_config = {.pause_ms = CORE_PAUSE_MS,
                                             .payload_files_bytes_max = s->config->payload_bytes_max,
-                                            .access = access_of(&s->config->access)};
+                                            .access = access_of(&s->config->access),
+                                            .architecture = architecture_own()};
     s->core = core_new(&env, &core_config);
     s->revocations = revocations_new();
     if (s->core == NULL || s->revocations == NULL) {

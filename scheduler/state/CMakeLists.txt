@@ -23,6 +23,7 @@ skep_library(scheduler_state
     catalog_digest.c
     catalog_functions.c
     catalog_snapshot.c
+    cluster_architecture.c
     domains.c
     egress_ceiling.c
     exercise_records.c

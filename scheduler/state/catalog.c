@@ -8,6 +8,7 @@
 #include "scheduler/state/access_invitations.h"
 #include "scheduler/state/access_reviews.h"
 #include "scheduler/state/backup_spec.h"
+#include "scheduler/state/cluster_architecture.h"
 #include "scheduler/state/domains.h"
 #include "scheduler/state/exercises.h"
 #include "scheduler/state/function_changes.h"
@@ -332,6 +333,9 @@ static struct status apply_setting(struct catalog *c, const struct command *cmd,
     const char *key = cmd->command_setting.key;
     char before[CATALOG_TEXT_BYTES_MAX];
     (void)snprintf(before, sizeof before, "%s", catalog_setting_find(c, key, ""));
+    if (strcmp(key, ARCHITECTURE_SETTING) == 0) {
+        TRY(cluster_architecture_check_change(c, cmd->command_setting.value, msg));
+    }
     if (strncmp(key, VULN_SETTINGS, strlen(VULN_SETTINGS)) == 0) {
         vulns_lateness_keep(c);
     }

@@ -17,6 +17,7 @@
 #include "proto/builders.h"
 #include "proto/routed.h"
 #include "scheduler/state/access_reviews.h"
+#include "scheduler/state/cluster_architecture.h"
 #include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/values/node_selectors.h"
 #include "scheduler/state/values/port_table.h"
@@ -200,6 +201,15 @@ static struct status yes_or_no_check(const char *value, struct errmsg *msg)
                : status_fail(msg, STATUS_INVALID, "write yes or no");
 }
 
+static struct status architecture_check(const char *value, struct errmsg *msg)
+{
+    const struct architecture *found = architecture_find(value);
+    if (found == NULL || strcmp(found->name, value) != 0) {
+        return status_fail(msg, STATUS_INVALID, "write x86-64 or arm64");
+    }
+    return status_ok();
+}
+
 static struct status logs_check(const char *value, struct errmsg *msg)
 {
     return strcmp(value, "journal") == 0 || strcmp(value, "node") == 0
@@ -357,6 +367,7 @@ static const struct {
     {BUILDER_SETTINGS "nodes", nodes_check, UNIT_COUNT, ""},
     {BUILDER_VARIABLE_ROW, variable_check, UNIT_COUNT, ""},
     {OFFLINE_SETTING, offline_check, UNIT_DURATION, "1h"},
+    {ARCHITECTURE_SETTING, architecture_check, UNIT_COUNT, "x86-64"},
     {"cluster.finalize_after", duration_check, UNIT_DURATION, "24h"},
     {EXERCISES_SETTING, yes_or_no_check, UNIT_COUNT, "yes"},
     {FUNCTIONS_DOMAIN_SETTING, web_parent_check, UNIT_COUNT, ""},

@@ -172,7 +172,8 @@ def other_files(pages: dict[str, str]) -> dict[str, str]:
 
 
 def findings():
-    sources = ("scheduler/state/isolation_policy.h", "scheduler/state/settings.h", "scheduler/state/settings.c", "common/retention.h", "proto/routed.h",
+    sources = ("scheduler/state/cluster_architecture.h",
+               "scheduler/state/isolation_policy.h", "scheduler/state/settings.h", "scheduler/state/settings.c", "common/retention.h", "proto/routed.h",
                "proto/volumes.h", "proto/builders.h", "common/function/gpu_names.h")
     yield from check_settings(read(CONFIGURATION), "".join(map(read, sources)))
     pages = {path: read(path) for path in texts.page_paths()}

@@ -91,6 +91,7 @@ struct core {
     struct recovery_watch recovery;
     struct member_health member_health;
     struct upgrade upgrade;
+    const struct architecture *architecture_chosen; /* architecture_choice.h; NULL: none yet */
     struct encryption encryption;
     struct alerts alerts;
     struct webhook_posts *posts;  /* webhook_posts.h; NULL until a URL is set */

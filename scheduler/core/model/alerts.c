@@ -25,6 +25,7 @@ static const struct {
     [ALERT_FOREIGN_SCHEDULER] = {"foreign_scheduler", 0},
     [ALERT_FOREIGN_NODE] = {"foreign_node", 0},
     [ALERT_NODE_CLONED] = {"node_cloned", 0},
+    [ALERT_WRONG_ARCHITECTURE] = {"wrong_architecture", 0},
     [ALERT_SCHEDULER_AWAY] = {"scheduler_away", 30},
     [ALERT_DATA_LOST] = {"data_lost", 0},
     [ALERT_DISK_LOW] = {"disk_low", 0},

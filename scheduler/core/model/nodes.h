@@ -41,6 +41,8 @@ struct node {
     bool answers_former;             /* as in node_register */
     uint32_t reads;                  /* the highest version that its agent speaks; 0: not known */
     char build[BUILD_VERSION_BYTES]; /* of its last agent; empty: not known */
+    const struct architecture *architecture; /* of its last registration; NULL: not known */
+    bool refused;                            /* for that architecture: node_architecture.h */
     uint64_t boot;
     uint64_t routed_us;              /* when a gateway last had work for it; 0: never */
     bool dials;                      /* it was last told to connect to the gateways */

@@ -7,6 +7,7 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/base/memory_room.h"
 #include "scheduler/core/base/state_size.h"
+#include "scheduler/core/model/architecture_choice.h"
 #include "scheduler/core/model/in_use.h"
 #include "scheduler/core/model/work_in_flight.h"
 #include "scheduler/state/revision_history.h"
@@ -184,6 +185,12 @@ static bool change_fits(const struct core *c, const struct access_scope *holder)
     return share_fits_within(use, CORE_PENDING_MAX);
 }
 
+static bool decides_architecture(const struct command *cmd)
+{
+    return cmd->type == COMMAND_DEPLOY || cmd->type == COMMAND_IMAGE_PUT ||
+           cmd->type == COMMAND_POOL_PUT;
+}
+
 void core_submit(struct core *c, struct core_time now, const struct command *cmd, core_done done,
                  void *data)
 {
@@ -191,6 +198,14 @@ void core_submit(struct core *c, struct core_time now, const struct command *cmd
         return;
     }
     struct errmsg msg;
+    if (decides_architecture(cmd)) {
+        const struct status chosen =
+            architecture_choice_make(c, now, architecture_choice_get(c), &msg);
+        if (!status_is_ok(chosen)) {
+            done(data, chosen, msg.text, 0);
+            return;
+        }
+    }
     const uint64_t growth = state_size_growth(cmd);
     const struct status fits = state_size_takes_change(c, growth, &msg);
     if (!status_is_ok(fits)) {

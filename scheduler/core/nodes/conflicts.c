@@ -102,6 +102,17 @@ void conflicts_cloned_node(struct core *c, struct core_time now, const char *nam
     (void)snprintf(k->command, sizeof k->command, "skep ca token --role agent --name NAME");
 }
 
+void conflicts_wrong_architecture(struct core *c, struct core_time now, const char *name,
+                                  const char *why)
+{
+    struct conflict *k = report(c, now, ALERT_WRONG_ARCHITECTURE, name);
+    if (k == NULL) {
+        return;
+    }
+    (void)snprintf(k->text, sizeof k->text, "%s", why);
+    (void)snprintf(k->command, sizeof k->command, "skep cluster status");
+}
+
 static void forget(struct core *c, struct conflict *k)
 {
     HASH_DEL(c->conflicts, k);

@@ -1,6 +1,6 @@
 /* Peers that were refused, or that refuse this cluster, because of who they are: a scheduler of
- * another cluster, an agent that obeys another cluster, a second agent with a node's name. Each is
- * an alert for as long as it is reported again.
+ * another cluster, an agent that obeys another cluster, a second agent with a node's name, an agent
+ * of another architecture. Each is an alert for as long as it is reported again.
  *
  * Thread: the core's. */
 #ifndef SCHEDULER_CORE_NODES_CONFLICTS_H
@@ -23,6 +23,8 @@ void conflicts_foreign_node(struct core *c, struct core_time now, const char *na
                             const char *refusal);
 void conflicts_cloned_node(struct core *c, struct core_time now, const char *name,
                            const char *holder_address, const char *clone_address);
+void conflicts_wrong_architecture(struct core *c, struct core_time now, const char *name,
+                                  const char *why);
 
 /* Raises the alerts, and forgets the conflicts that have ended. */
 void conflicts_alert(struct core *c, struct core_time now);

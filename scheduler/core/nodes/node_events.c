@@ -18,6 +18,7 @@
 #include "scheduler/core/nodes/conflicts.h"
 #include "scheduler/core/nodes/isolation.h"
 #include "scheduler/core/nodes/lead_messages.h"
+#include "scheduler/core/nodes/node_architecture.h"
 #include "scheduler/core/nodes/node_disks.h"
 #include "scheduler/core/nodes/node_volumes.h"
 #include "scheduler/core/nodes/reports.h"
@@ -134,6 +135,8 @@ void nodes_peer_open(struct core *c, struct core_time now, uint64_t peer, const 
     n->reads = 0;
     n->agent_stops = false;
     n->answers_former = false;
+    n->architecture = NULL;
+    n->refused = false;
     n->registered = false;
     lease_renew(c, now, n);
     state_changed(c, n);
@@ -184,7 +187,7 @@ void nodes_begin(struct core *c, struct core_time now)
     for (struct node *n = c->nodes; n != NULL; n = n->hh.next) {
         lease_renew(c, now, n);
         n->registered = false;
-        n->silent = n->lost = n->redials = false;
+        n->silent = n->lost = n->redials = n->refused = false;
         n->drain = (struct drain){.on = false};
         isolation_forget(n);
         prefetch_forget(n);
@@ -315,6 +318,9 @@ void nodes_register(struct core *c, struct core_time now, uint64_t peer, const s
                    "node_register: a node without CPU or memory");
         return;
     }
+    if (!node_architecture_admit(c, now, n, m)) {
+        return;
+    }
     bool restarted = n->boot != m->node_register.boot;
     n->boot = m->node_register.boot;
     n->cpu_millis = m->node_register.cpu_millis;
@@ -376,6 +382,16 @@ void nodes_register(struct core *c, struct core_time now, uint64_t peer, const s
     rounds_node_gained(c, now);
 }
 
+/* A node that was lost for its silence, but has kept its connection, must say again what runs
+ * there. */
+static void unregistered_answer(struct core *c, struct core_time now, struct node *n,
+                                const struct message *m)
+{
+    if (!node_architecture_refuse_again(c, now, n, m)) {
+        node_send_lead(c, n, true);
+    }
+}
+
 void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
 {
     struct node *n = node_of_peer(c, peer);
@@ -395,9 +411,7 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
         }
     }
     if (!n->registered) {
-        /* Lost for its silence, yet its connection has survived: it must say again what runs
-         * there. */
-        node_send_lead(c, n, true);
+        unregistered_answer(c, now, n, m);
         return;
     }
     lease_renew(c, now, n);
@@ -580,7 +594,8 @@ static void leases_end(struct core *c, struct core_time now)
     }
     for (struct wheel_entry *e = wheel_next(&due); e != NULL; e = wheel_next(&due)) {
         struct node *n = WHEEL_OWNER(e, struct node, lease);
-        node_write_off(c, now, n, n->peer == 0 ? "not connected" : "no heartbeat");
+        const char *why = n->refused ? "wrong architecture" : "no heartbeat";
+        node_write_off(c, now, n, n->peer == 0 ? "not connected" : why);
     }
 }
 
@@ -609,6 +624,19 @@ void node_removed(struct core *c, struct core_time now, const char *name, const 
     if (n != NULL && c->leader && !n->lost) {
         node_lose(c, n);
         node_write_off(c, now, n, why);
+    }
+}
+
+void nodes_follow_architecture(struct core *c, struct core_time now)
+{
+    c->architecture_chosen = NULL;
+    for (struct node *n = c->nodes; n != NULL && c->leader; n = n->hh.next) {
+        if (n->registered && node_architecture_differs(c, n)) {
+            node_removed(c, now, n->name, "the cluster's architecture has changed");
+        }
+        if (!n->registered && n->peer != 0 && n->architecture != NULL) {
+            node_send_lead(c, n, true);
+        }
     }
 }
 

@@ -27,6 +27,8 @@ void nodes_note_arrival(struct core *c, struct core_time now);
  * waits for. */
 void nodes_begin(struct core *c, struct core_time now);
 void node_removed(struct core *c, struct core_time now, const char *name, const char *why);
+/* The setting cluster.architecture was applied: the agents that wait register again. */
+void nodes_follow_architecture(struct core *c, struct core_time now);
 void nodes_clear(struct core *c);
 /* A node has come, or can do more than before: what waits may go there. */
 void rounds_node_gained(struct core *c, struct core_time now);

@@ -9,6 +9,7 @@
 #include "proto/hold_labels.h"
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/cluster/image_space.h"
+#include "scheduler/core/model/architecture_choice.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/reserved_nodes.h"
@@ -325,6 +326,7 @@ struct status ask_offers(const struct core *c, const struct query *q, struct tab
     put_bool(t, "writable_root", is_offered(c, name, (struct function_spec){.root = "writable"}));
     put_bool(t, "gvisor", is_offered(c, name, (struct function_spec){.isolation = "gvisor"}));
     put(t, "python", VALUE_TEXT, nodes_usual_python(c));
+    put(t, "architecture", VALUE_TEXT, architecture_choice_get(c)->name);
     put_gateway(c, t);
     put_bool(t, "read_only_steps", core_cluster_version(c) >= STEP_READ_ONLY_VERSION);
     put_bool(t, "sandbox_labels", core_cluster_version(c) >= HOLD_LABELS_VERSION);

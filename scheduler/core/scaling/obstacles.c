@@ -80,6 +80,7 @@ uint32_t obstacles_lasting(const struct node *n, const struct function_state *f)
 struct census {
     uint32_t first[FLEET_CHECKS];
     uint32_t reserved;    /* pass all checks, while room is made there for another function */
+    uint32_t refused;     /* for their architecture */
     uint32_t disk_passes; /* lack disk space only until instances end */
     bool gpus_free;       /* on a node that could take it later */
     bool possible;        /* on some node, some time */
@@ -91,6 +92,10 @@ struct census {
 
 static void count(struct census *s, const struct node *n, const struct function_state *f)
 {
+    if (n->refused) {
+        s->refused++;
+        return;
+    }
     uint32_t failing = fleet_failing(f->group, n->placed, NULL, 0);
     if (failing != 0) {
         s->first[__builtin_ctz(failing)]++;
@@ -149,6 +154,12 @@ static void line_write(const struct census *s, uint32_t nodes, const struct func
                                      s->first[k], texts[k]);
             separator = ", ";
         }
+    }
+    if (s->refused > 0 && used < REASON_BYTES_MAX) {
+        used += (size_t)snprintf(out + used, REASON_BYTES_MAX - used,
+                                 "%s%u of another architecture than the cluster", separator,
+                                 s->refused);
+        separator = ", ";
     }
     if (s->reserved > 0 && used < REASON_BYTES_MAX) {
         used += (size_t)snprintf(out + used, REASON_BYTES_MAX - used, "%s%u " OBSTACLE_RESERVED,

@@ -147,6 +147,7 @@ struct deploy_job {
     struct function_spec spec; /* of a deploy */
     struct image_spec image;   /* of an image */
     bool is_image, is_layer, dry_run, trial;
+    const struct architecture *architecture; /* of the image or the packages; NULL: any */
     uint64_t save; /* the save job that gets the result instead of the client; 0: none */
     struct core_time began;
     uint64_t renewed_bytes; /* to be counted against the namespace */

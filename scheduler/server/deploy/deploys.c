@@ -19,6 +19,7 @@
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/cluster/image_space.h"
 #include "scheduler/core/cluster/uploads.h"
+#include "scheduler/core/model/architecture_choice.h"
 #include "scheduler/core/model/encryption.h"
 #include "scheduler/core/model/upgrade.h"
 #include "scheduler/core/scaling/instance_sizes.h"
@@ -119,12 +120,48 @@ static struct command_deploy deploy_command(struct deploy_job *job)
                                    .lease_detached = job->lease_detached};
 }
 
+static struct status architecture_check(const struct server *s, const struct deploy_job *job,
+                                        struct errmsg *msg)
+{
+    const struct architecture *own = architecture_choice_get(s->core);
+    if (job->architecture == NULL || job->architecture == own) {
+        return status_ok();
+    }
+    if (job->is_image && !job->is_layer) {
+        return status_fail(msg, STATUS_CONFLICT,
+                           "the image is for %s, but the cluster is %s; import an image for "
+                           "linux/%s, with skep 0.3.0 or later",
+                           job->architecture->name, own->name, own->debian);
+    }
+    return status_fail(msg, STATUS_CONFLICT,
+                       "the function's layers are built for %s, but the cluster is %s; deploy "
+                       "with --remote",
+                       job->architecture->name, own->name);
+}
+
+static struct status architecture_take(const struct server *s, struct deploy_job *job,
+                                       const char *name, struct errmsg *msg)
+{
+    job->architecture = cluster_architecture_named(name);
+    if (job->architecture == NULL) {
+        return status_fail(msg, STATUS_INVALID, "architecture: must be x86-64 or arm64");
+    }
+    return architecture_check(s, job, msg);
+}
+
 void deploys_submit(struct server *s, struct deploy_job *job)
 {
     /* The deploy was authorized when it arrived. A new namespace of that name is another team's. */
     if (job->space_ms != namespace_created_ms(s, &job->space)) {
         deploys_fail(s, job, STATUS_CONFLICT,
                      "the namespace was deleted or created during the deploy");
+        return;
+    }
+    /* The first agent of a new cluster may have registered meanwhile. */
+    struct errmsg msg = {.text = ""};
+    const struct status fits = architecture_check(s, job, &msg);
+    if (!status_is_ok(fits)) {
+        deploys_fail(s, job, fits.code, msg.text);
         return;
     }
     job->submitted = true;
@@ -328,6 +365,9 @@ static struct status deploy_fill(struct server *s, const struct session *from,
     TRY(function_spec_check(deploy->spec, MANIFEST_NEW, msg));
     const struct catalog *c = core_catalog(s->core);
     TRY(function_spec_copy(&job->arena, deploy->spec, &job->spec));
+    if (packages_are_named(&job->spec)) {
+        TRY(architecture_take(s, job, deploy->architecture, msg));
+    }
     if (setting_egress_is_wanted(&job->spec)) {
         const struct egress_ceiling ceiling = egress_ceiling_of(c, job->spec.name, NULL);
         TRY(setting_egress_apply(egress_ceiling_default(&ceiling), &job->arena, &job->spec, msg));
@@ -463,6 +503,7 @@ static struct status image_fill(struct server *s, const struct session *from,
     struct image_spec spec = *put->spec;
     spec.built = !id_is_zero(from->builder);
     spec.run_count = core_cluster_version(s->core) < IMAGE_RUN_VERSION ? 0 : spec.run_count;
+    TRY(architecture_take(s, job, put->architecture, msg));
     TRY(image_spec_check(put->spec, msg));
     if (image_is_owned(&spec) && images_must_be_built(core_catalog(s->core)) && !spec.built) {
         TRY(is_built(s, &spec) ? status_ok()

@@ -11,6 +11,7 @@
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/backup_spec.h"
 #include "scheduler/state/catalog_internal.h"
+#include "scheduler/state/cluster_architecture.h"
 #include "scheduler/state/domains.h"
 #include "scheduler/state/exercises.h"
 #include "scheduler/state/log_export.h"
@@ -273,7 +274,9 @@ static struct status settings_add(struct merge *m, struct errmsg *msg)
         const bool is_foreign =
             setting_logs_subject(p->key, &space) && strcmp(p->value, "journal") == 0 &&
             is_private_in(&m->next, space.text) && !is_private_in(&m->saved, space.text);
-        if (strcmp(p->key, HOLD_SETTING) != 0 && !is_foreign) {
+        const bool is_decided = strcmp(p->key, ARCHITECTURE_SETTING) == 0 &&
+                                cluster_architecture_is_decided(m->cluster);
+        if (strcmp(p->key, HOLD_SETTING) != 0 && !is_foreign && !is_decided) {
             TRY(unless_limit(catalog_setting_put(&m->next, p->key, p->value, msg)));
         }
     }
@@ -456,6 +459,7 @@ static void clock_replace(struct merge *m)
 static struct status next_build(struct merge *m, struct errmsg *msg)
 {
     TRY(catalog_import(&m->saved, &m->backup, msg));
+    TRY(cluster_architecture_check_restore(m->cluster, &m->saved, msg));
     TRY(catalog_export(m->cluster, &m->arena, &m->own));
     for (size_t i = 0; i < sizeof edits / sizeof edits[0]; i++) {
         edits[i](m);

@@ -178,7 +178,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
     [SHAPE_SCHEDULER] = {.name = "Scheduler",
         TEXTS = "name address role skep build? web_builds? protocol cluster_version_why "
                 "gateways? work_hold access_mode? cluster_id? log? storage? storage_why? "
-                "single_points? single_points_why?",
+                "single_points? single_points_why? architecture?",
         NUMBERS = "term commit_index applied_index cluster_version cluster_version_possible "
                   "complete_index? chunks_missing? chunks_lost? payloads_missing? payloads_lost? "
                   "disk_free_bytes? disk_total_bytes? oldest_agent_version?",

@@ -26,6 +26,7 @@ const KINDS = new Map(Object.entries({
   foreign_scheduler: ["bad", "scheduler", "belongs to another cluster"],
   foreign_node: ["bad", "node", "obeys another cluster"],
   node_cloned: ["bad", "node", "has two agents"],
+  wrong_architecture: ["bad", "node", "has the wrong architecture"],
   scheduler_away: ["bad", "scheduler", "is unreachable"],
   outputs_blocked: ["bad", "namespace", "cannot store outputs"],
   leader_full: ["bad", "cluster", "The leader's memory is full"],

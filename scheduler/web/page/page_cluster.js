@@ -108,6 +108,7 @@ export function cluster({ needs }) {
           ["Term", any.term],
           ["Entries", format.count(Math.max(...topic.rows.map((m) => m.commit_index)))],
           ["Cluster version", any.cluster_version],
+          ["Architecture", any.architecture],
           ["skep-web", any.web_builds?.replaceAll("=", " ").replaceAll(",", ", ")],
           ["Upgrade", any.cluster_version_why],
           ["Access mode", any.access_mode],

@@ -143,7 +143,7 @@ static void another_key_is_refused_with_those_that_there_are(void **state)
         char why[512];
         (void)snprintf(why, sizeof why,
                        "no setting is named \"%s\"; there are access.review_every, audit.*, "
-                       "backup.since, builder.*, calls.offline_for, cluster.finalize_after, "
+                       "backup.since, builder.*, calls.offline_for, cluster.*, "
                        "exercises.allowed, functions.*, gateway.NAME.names, gateways.names, "
                        "gpu.names, images.builder, "
                        "isolation.*, namespace.NAME.*, namespaces.*, placement.*, "

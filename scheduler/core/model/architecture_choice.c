@@ -1,0 +1,60 @@
+#include "scheduler/core/model/architecture_choice.h"
+
+#include "scheduler/core/base/core_internal.h"
+
+/* An older cluster cannot store the setting. A new cluster gets its version in a moment. */
+static bool is_undecided(const struct core *c)
+{
+    const bool may_choose = core_cluster_version(c) >= ARCHITECTURE_VERSION || c->upgrade.founding;
+    return may_choose && !cluster_architecture_is_decided(&c->catalog);
+}
+
+const struct architecture *architecture_choice_get(const struct core *c)
+{
+    if (!is_undecided(c)) {
+        return cluster_architecture_get(&c->catalog);
+    }
+    if (c->architecture_chosen != NULL) {
+        return c->architecture_chosen;
+    }
+    return c->config.architecture != NULL ? c->config.architecture : &ARCHITECTURE_X86_64;
+}
+
+bool architecture_choice_is_open(const struct core *c)
+{
+    return is_undecided(c) && c->architecture_chosen != &ARCHITECTURE_X86_64;
+}
+
+static void on_proposed(void *data, struct status s, const char *message, uint64_t index)
+{
+    struct core *c = data;
+    (void)message;
+    (void)index;
+    if (!status_is_ok(s)) {
+        c->architecture_chosen = NULL;
+    }
+}
+
+struct status architecture_choice_make(struct core *c, struct core_time now,
+                                       const struct architecture *wanted, struct errmsg *msg)
+{
+    if (!is_undecided(c) || c->architecture_chosen != NULL) {
+        return status_ok();
+    }
+    if (wanted == &ARCHITECTURE_X86_64) {
+        c->architecture_chosen = wanted;
+        return status_ok();
+    }
+    const struct command cmd = {
+        .type = COMMAND_SETTING,
+        .by = "scheduler",
+        .command_setting = {.key = ARCHITECTURE_SETTING, .value = wanted->name}};
+    TRY(upgrade_allows(c, &cmd, msg));
+    c->architecture_chosen = wanted;
+    core_submit(c, now, &cmd, on_proposed, c);
+    if (c->architecture_chosen == NULL && is_undecided(c)) {
+        return status_fail(msg, STATUS_UNAVAILABLE,
+                           "cannot store the setting " ARCHITECTURE_SETTING "; try again");
+    }
+    return status_ok();
+}

@@ -1,0 +1,284 @@
+/* How a cluster gets its architecture, and what it refuses afterwards. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "proto/need.h"
+#include "scheduler/core/model/architecture_choice.h"
+#include "scheduler/state/catalog_restore.h"
+#include "scheduler/state/settings.h"
+#include "tests/unit/scheduler/world.h"
+
+#include <string.h>
+
+#define REMEDY                                                                                     \
+    " machine, or change the setting cluster.architecture while the cluster has no node, "         \
+    "function or image\n"
+#define ARM64_REFUSED                                                                              \
+    "reply 0 CONFLICT the agent is arm64, but the cluster is x86-64; use an x86-64" REMEDY
+#define X86_64_REFUSED                                                                             \
+    "reply 0 CONFLICT the agent is x86-64, but the cluster is arm64; use an arm64" REMEDY
+
+static void version_raise(struct world *w, uint32_t version)
+{
+    const struct command cmd = {
+        .type = COMMAND_CLUSTER_VERSION, .by = "", .command_cluster_version.version = version};
+    assert_int_equal(world_apply(w, &cmd).code, STATUS_OK);
+}
+
+static struct world *cluster_new(void **state, const struct architecture *leader, uint32_t version)
+{
+    struct world *w = world_new(&(struct core_config){.architecture = leader});
+    *state = w;
+    version_raise(w, version);
+    world_lead(w, WORLD_TERM);
+    user_open(w, 1);
+    return w;
+}
+
+static void register_as(struct world *w, unsigned n, const char *architecture)
+{
+    forget_lines(w);
+    agent_register(w, n, &(struct node_register){.architecture = architecture});
+}
+
+static void arrive(struct world *w, unsigned n, const char *architecture)
+{
+    agent_open(w, n);
+    register_as(w, n, architecture);
+}
+
+static struct status set(struct world *w, const char *value)
+{
+    const struct command cmd = {.type = COMMAND_SETTING,
+                                .by = "",
+                                .command_setting = {.key = ARCHITECTURE_SETTING, .value = value}};
+    return world_apply(w, &cmd);
+}
+
+static void setting_is(const struct world *w, const char *value)
+{
+    assert_string_equal(catalog_setting_find(core_catalog(w->core), ARCHITECTURE_SETTING, ""),
+                        value);
+}
+
+static bool is_admitted(const struct world *w, const char *node)
+{
+    return catalog_node_find(core_catalog(w->core), node) != NULL;
+}
+
+static void on_done(void *data, struct status s, const char *message, uint64_t index)
+{
+    (void)message;
+    (void)index;
+    *(enum status_code *)data = s.code;
+}
+
+static void deploy_submit(struct world *w, enum status_code *result)
+{
+    w->spec.name = "f";
+    const struct command cmd = {
+        .type = COMMAND_DEPLOY,
+        .by = "",
+        .command_deploy = {.spec = &w->spec, .revision = world_revision(1)}};
+    *result = STATUS_UNKNOWN;
+    core_submit(w->core, w->now, &cmd, on_done, result);
+}
+
+static void a_first_arm64_agent_decides_whatever_the_leader_is(void **state)
+{
+    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64, ARCHITECTURE_VERSION);
+    arrive(w, 1, "arm64");
+    expect(w, "a1 lead term=5 ask\n");
+    setting_is(w, "arm64");
+    register_as(w, 1, "arm64");
+    assert_true(is_admitted(w, "n1"));
+
+    arrive(w, 2, ""); /* an agent of an earlier release */
+    expect(w, "a2 " X86_64_REFUSED);
+    assert_false(is_admitted(w, "n2"));
+}
+
+static void a_first_x86_64_agent_decides_without_a_setting(void **state)
+{
+    struct world *w = cluster_new(state, &ARCHITECTURE_ARM64, ARCHITECTURE_VERSION);
+    w->hold = true;
+    arrive(w, 1, "x86-64");
+    arrive(w, 2, "arm64");
+    expect(w, "a2 " ARM64_REFUSED);
+    world_commit(w);
+    assert_true(is_admitted(w, "n1"));
+    setting_is(w, "");
+    assert_ptr_equal(architecture_choice_get(w->core), &ARCHITECTURE_X86_64);
+}
+
+static void agents_wait_while_the_choice_is_in_flight(void **state)
+{
+    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64, ARCHITECTURE_VERSION);
+    w->hold = true;
+    arrive(w, 1, "arm64");
+    arrive(w, 2, "x86-64");
+    expect(w, "");
+    assert_int_equal(w->pending_count, 1);
+    world_commit(w);
+    expect(w, "a1 lead term=5 ask\na2 lead term=5 ask\n");
+    register_as(w, 2, "x86-64");
+    expect(w, "a2 " X86_64_REFUSED);
+}
+
+static void a_choice_that_was_not_proposed_is_made_again(void **state)
+{
+    struct world *w = cluster_new(state, &ARCHITECTURE_ARM64, ARCHITECTURE_VERSION);
+    enum status_code result;
+    w->propose_code = STATUS_LIMIT;
+    deploy_submit(w, &result);
+    assert_int_equal(result, STATUS_UNAVAILABLE);
+    arrive(w, 1, "arm64");
+    w->propose_code = STATUS_OK;
+    agent_heartbeat(w, 1, 7);
+    expect(w, "a1 lead term=5 ask\n");
+    register_as(w, 1, "arm64");
+    setting_is(w, "arm64");
+}
+
+static void the_leader_decides_if_a_function_comes_first(void **state)
+{
+    struct world *w = cluster_new(state, &ARCHITECTURE_ARM64, ARCHITECTURE_VERSION);
+    enum status_code result;
+    assert_ptr_equal(architecture_choice_get(w->core), &ARCHITECTURE_ARM64);
+    deploy_submit(w, &result);
+    world_commit(w);
+    assert_int_equal(result, STATUS_OK);
+    setting_is(w, "arm64");
+}
+
+static void an_older_cluster_is_x86_64(void **state)
+{
+    struct world *w = cluster_new(state, &ARCHITECTURE_ARM64, ARCHITECTURE_VERSION - 1);
+    arrive(w, 1, "arm64");
+    expect(w, "a1 " ARM64_REFUSED);
+    const struct command cmd = {.type = COMMAND_SETTING,
+                                .command_setting = {.key = ARCHITECTURE_SETTING, .value = "arm64"}};
+    assert_int_equal(command_need(&cmd).version, ARCHITECTURE_VERSION);
+
+    version_raise(w, ARCHITECTURE_VERSION);
+    agent_heartbeat(w, 1, 7);
+    expect(w, "a1 lead term=5 ask\n");
+}
+
+static void a_refused_agent_is_explained_and_not_asked_again(void **state)
+{
+    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64, ARCHITECTURE_VERSION);
+    assert_int_equal(set(w, "arm64").code, STATUS_OK);
+    arrive(w, 1, "x86-64");
+    forget_lines(w);
+    agent_heartbeat(w, 1, 7);
+    expect(w, "a1 reply 7 CONFLICT\n");
+
+    w->alive[1] = true;
+    world_run(w, 10000);
+    user_query(w, 8, "alerts", "");
+    expect_records(w, "wrong_architecture");
+    expect_records(w, "the agent is x86-64, but the cluster is arm64");
+    user_query(w, 9, "why", "n1");
+    expect_records(w, "refused: the agent is x86-64");
+
+    assert_int_equal(set(w, "x86-64").code, STATUS_OK);
+    register_as(w, 1, "x86-64");
+    assert_true(is_admitted(w, "n1"));
+    world_run(w, 10000);
+    user_query(w, 10, "alerts", "");
+    assert_null(strstr(w->records, "wrong_architecture"));
+}
+
+static void an_unknown_architecture_is_refused_and_decides_nothing(void **state)
+{
+    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64, ARCHITECTURE_VERSION);
+    arrive(w, 1, "riscv64");
+    assert_non_null(strstr(w->text, "CONFLICT the agent is of an unknown architecture"));
+    arrive(w, 2, "arm64");
+    setting_is(w, "arm64");
+}
+
+static void the_setting_changes_only_in_an_empty_cluster(void **state)
+{
+    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64, ARCHITECTURE_VERSION);
+    assert_int_equal(setting_check(ARCHITECTURE_SETTING, "aarch64", NULL).code, STATUS_INVALID);
+    assert_int_equal(set(w, "arm64").code, STATUS_OK);
+    assert_int_equal(set(w, "").code, STATUS_OK);
+    arrive(w, 1, "x86-64");
+    assert_int_equal(set(w, "arm64").code, STATUS_CONFLICT);
+    assert_int_equal(set(w, "x86-64").code, STATUS_OK);
+
+    const struct command removal = {
+        .type = COMMAND_NODE_REMOVE, .by = "", .command_node_remove.name = "n1"};
+    assert_int_equal(world_apply(w, &removal).code, STATUS_OK);
+    assert_int_equal(set(w, "arm64").code, STATUS_OK);
+    world_deploy(w, "f", 1);
+    assert_int_equal(set(w, "x86-64").code, STATUS_CONFLICT);
+    assert_int_equal(set(w, "").code, STATUS_CONFLICT);
+    setting_is(w, "arm64");
+}
+
+/* Restores the world's state into a cluster with that setting, and gives the result's
+ * architecture; NULL: the restore was refused. */
+static const struct architecture *restored_into(const struct world *w, const char *value)
+{
+    struct arena a = {0};
+    struct state backup;
+    struct catalog c = {.cluster_version = ARCHITECTURE_VERSION};
+    const struct command setting = {
+        .type = COMMAND_SETTING,
+        .by = "",
+        .command_setting = {.key = ARCHITECTURE_SETTING, .value = value}};
+    assert_int_equal(catalog_apply(&c, 1, &setting, NULL).code, STATUS_OK);
+    assert_int_equal(catalog_export(core_catalog(w->core), &a, &backup).code, STATUS_OK);
+    const struct status s = catalog_restore(&c, &backup, &(struct command){0}, NULL);
+    assert_true(status_is_ok(s) || s.code == STATUS_CONFLICT);
+    const struct architecture *result = status_is_ok(s) ? cluster_architecture_get(&c) : NULL;
+    catalog_close(&c);
+    arena_close(&a);
+    return result;
+}
+
+static void a_backup_of_arm64_needs_a_cluster_of_arm64(void **state)
+{
+    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64, ARCHITECTURE_VERSION);
+    assert_int_equal(set(w, "arm64").code, STATUS_OK);
+    assert_ptr_equal(restored_into(w, "x86-64"), &ARCHITECTURE_X86_64); /* It has no programs. */
+    world_deploy(w, "f", 1);
+    assert_null(restored_into(w, "x86-64"));
+    assert_ptr_equal(restored_into(w, "arm64"), &ARCHITECTURE_ARM64);
+    assert_ptr_equal(restored_into(w, ""), &ARCHITECTURE_ARM64);
+}
+
+static void a_backup_without_the_setting_is_of_x86_64(void **state)
+{
+    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64, ARCHITECTURE_VERSION);
+    world_deploy(w, "f", 1);
+    assert_null(restored_into(w, "arm64"));
+    assert_ptr_equal(restored_into(w, ""), &ARCHITECTURE_X86_64);
+}
+
+#define TEST(name) cmocka_unit_test_teardown(name, world_teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_first_arm64_agent_decides_whatever_the_leader_is),
+        TEST(a_first_x86_64_agent_decides_without_a_setting),
+        TEST(agents_wait_while_the_choice_is_in_flight),
+        TEST(a_choice_that_was_not_proposed_is_made_again),
+        TEST(the_leader_decides_if_a_function_comes_first),
+        TEST(an_older_cluster_is_x86_64),
+        TEST(a_refused_agent_is_explained_and_not_asked_again),
+        TEST(an_unknown_architecture_is_refused_and_decides_nothing),
+        TEST(the_setting_changes_only_in_an_empty_cluster),
+        TEST(a_backup_of_arm64_needs_a_cluster_of_arm64),
+        TEST(a_backup_without_the_setting_is_of_x86_64),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
