@@ -137,6 +137,7 @@ skep_library(skep_cli
     common/session.c
     common/single_points.c
     common/standard_output.c
+    common/target_architecture.c
     common/text_file.c
     common/trace_option.c
     common/web_file.c
@@ -157,6 +158,7 @@ skep_library(skep_cli
     deploy/volume_notes.c
     deploy/image_upload.c
     deploy/layer_upload.c
+    deploy/native_code.c
     deploy/remote_deploy.c
     deploy/reservation.c
     deploy/printed.c

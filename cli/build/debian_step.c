@@ -19,7 +19,7 @@ static void build_begin(struct step_writer *w, struct build *b)
 {
     const struct deployment *d = w->planning.deployment;
     ecosystem_begin(b, w->build.project, SET_DEBIAN, w->planning.msg);
-    b->lock_name = lock_name_of(b, &d->manifest, d->functions[d->at].place, SET_DEBIAN);
+    lock_file_choose(b, lock_name_of(b, &d->manifest, d->functions[d->at].place, SET_DEBIAN));
 }
 
 enum debian_way debian_step_choose(struct step_writer *w)

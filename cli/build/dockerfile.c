@@ -249,13 +249,14 @@ static struct text *texts_make(const struct dockerfile *f, const char *const *wo
 /* The decoder of imports applies the limits of an image. */
 static struct status config_decode(const struct dockerfile *f, struct image_spec *out)
 {
-    json_auto_t *whole = json_pack("{s:s, s:O}", "architecture", "amd64", "config",
-                                   json_object_get(f->answer, "config"));
+    json_auto_t *whole = json_pack("{s:s, s:O}", "architecture", architecture_own()->debian,
+                                   "config", json_object_get(f->answer, "config"));
     struct oci_config *c = items_new(f, 0, sizeof *c);
     struct buffer text = {0};
     struct status s = buffer_append_json(&text, whole, JSON_COMPACT);
     if (status_is_ok(s)) {
-        s = oci_config_decode(bytes_of(text.data, text.size), f->p->arena, c, f->p->msg);
+        s = oci_config_decode(bytes_of(text.data, text.size), architecture_own(), f->p->arena, c,
+                              f->p->msg);
     }
     buffer_close(&text);
     TRY(status_prefix(f->p->msg, s, "%s", text_get(f, f->request, "name")));
@@ -355,6 +356,9 @@ static struct status request_begin(struct dockerfile *f)
         member_set(args, spec->build_args[i].key, json_text(spec->build_args[i].value));
     }
     member_set(f->request, "args", args);
+    const struct architecture *own = architecture_own();
+    member_set(f->request, "architecture",
+               json_pack("[s, s, s]", own->debian, own->machine, own->name));
     member_set(f->request, "context", json_text(spec->build_context));
     member_set(f->request, "reads", json_array());
     return build_context_describe(f->p->deployment, f->request, f->p->msg);

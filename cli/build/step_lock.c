@@ -5,6 +5,7 @@
 #include "cli/deploy/deployment.h"
 #include "cli/image/beneath.h"
 #include "cli/packages/lock_file.h"
+#include "cli/packages/lock_names.h"
 #include "common/check.h"
 #include "common/cleanup.h"
 #include "common/function/package.h"
@@ -41,12 +42,15 @@ static struct status lock_read(struct build *b, const struct step_spec *spec,
 {
     char *on_disk = NULL;
     TRY(place_check(b, lock->name));
-    TRY(lock_file_header(b, bytes_of(spec->resolve, strlen(spec->resolve)), &lock->header));
+    TRY(lock_file_header(b, bytes_of(spec->resolve, strlen(spec->resolve)), true, &lock->header));
     const struct status s = build_read(b, lock->name, &on_disk);
     if (!status_is_ok(s) && s.code != STATUS_NOT_FOUND) {
         return s;
     }
     lock->exists = on_disk != NULL;
+    if (!lock->exists) {
+        lock_file_warn_of_other(b, spec->lock);
+    }
     if (lock->exists && !lock_file_is_own(on_disk)) {
         return status_fail(b->msg, STATUS_INVALID,
                            "Skep did not write %s; delete that file, or choose another name",
@@ -116,7 +120,7 @@ struct status step_lock_get(struct step_writer *w, const struct step_spec *spec,
     CHECK(spec->lock[0] != '\0' && spec->resolve[0] != '\0');
     const struct options *options = &w->planning.deployment->cli->options;
     struct errmsg *msg = w->planning.msg;
-    struct step_lock found = {.name = spec->lock};
+    struct step_lock found = {.name = lock_name_for(&w->build, spec->lock, architecture_own())};
     TRY(status_prefix(msg, lock_read(&w->build, spec, &found), "%s", resolver->where));
     if (found.text != NULL) {
         TRY(status_prefix(msg, size_check(&found, msg), "%s", resolver->where));

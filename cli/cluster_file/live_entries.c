@@ -11,6 +11,7 @@
 #include "proto/volumes.h"
 #include "scheduler/backup/s3.h"
 #include "scheduler/state/access_callers.h"
+#include "scheduler/state/cluster_architecture.h"
 #include "scheduler/state/settings.h"
 #include "scheduler/state/sso.h"
 
@@ -238,9 +239,9 @@ static bool tokens_read(struct reading *r)
 static void setting_take(struct reading *r, const struct record *row)
 {
     const char *key = record_value(row, "key");
-    /* skep cluster up sets these values itself, so no file has to. */
+    /* The leader or skep cluster up sets these values, so no file has to. */
     const bool is_own =
-        strcmp(key, GATEWAY_NAMES_SETTING) == 0 ||
+        strcmp(key, ARCHITECTURE_SETTING) == 0 || strcmp(key, GATEWAY_NAMES_SETTING) == 0 ||
         strncmp(key, GATEWAY_SETTINGS, strlen(GATEWAY_SETTINGS)) == 0 ||
         (strcmp(key, SHARED_SETTING) == 0 && record_is(row, "value", LOCAL_VOLUMES));
     if (is_own && r->file != NULL && !is_listed(r, ENTRY_SETTING, key)) {

@@ -3,6 +3,7 @@
 #include "cli/common/cli.h"
 #include "cli/common/single_points.h"
 
+#include "scheduler/state/cluster_architecture.h"
 #include "scheduler/state/settings.h"
 
 #include <string.h>
@@ -73,6 +74,18 @@ static void print_encryption(const struct record *r)
 {
     if (strcmp(record_value(r, "encrypted"), "false") == 0) {
         (void)puts("encryption: off, the schedulers' data is not encrypted; set seal.cluster_key");
+    }
+}
+
+/* The line is left out where both the cluster and this machine are x86-64. */
+static void print_architecture(const struct record *r)
+{
+    const char *name = record_value(r, "architecture");
+    if (cluster_architecture_named(name) != &ARCHITECTURE_X86_64 ||
+        architecture_own() != &ARCHITECTURE_X86_64) {
+        (void)fputs("architecture: ", stdout);
+        output_text(stdout, name[0] != '\0' ? name : ARCHITECTURE_X86_64.name);
+        (void)putchar('\n');
     }
 }
 
@@ -205,6 +218,7 @@ static int print_status(struct cli *cli, struct client *c, const struct health *
     if (!cli->json && h->rows.rows_count > 0) {
         print_version(&h->rows.rows[0]);
         print_ids(&h->rows);
+        print_architecture(&h->rows.rows[0]);
         print_web(&h->rows.rows[0]);
         print_access(&h->rows.rows[0]);
         print_encryption(&h->rows.rows[0]);

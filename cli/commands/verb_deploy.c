@@ -8,6 +8,7 @@
 #include "cli/deploy/deployment_set.h"
 #include "cli/deploy/start_wait.h"
 #include "cli/dev/function_url.h"
+#include "cli/packages/file_layers.h"
 #include "cli/packages/packages.h"
 
 #include "cli/common/builder_files.h"
@@ -17,6 +18,7 @@
 #include "cli/deploy/release_wait.h"
 #include "cli/deploy/remote_deploy.h"
 #include "cli/deploy/step_outcomes.h"
+#include "common/manifest/packages.h"
 #include "common/manifest/root.h"
 #include "common/manifest/web.h"
 
@@ -255,6 +257,19 @@ static bool lease_take(struct deployment *d, int *code)
     return status_is_ok(s);
 }
 
+/* Whether a user's machine would build layers or images. It then needs the cluster's
+ * architecture. */
+static bool client_builds_layers(struct deployment *d)
+{
+    bool has_layers = false;
+    for (size_t i = 0; i < d->functions_count; i++) {
+        deployment_select(d, i);
+        has_layers = has_layers || packages_are_named(&d->spec) || file_layers_are_used(d);
+    }
+    deployment_select(d, 0);
+    return has_layers && builder_own() == BUILDER_NONE;
+}
+
 static int deploy_here(struct deployment *d)
 {
     const struct options *o = &d->cli->options;
@@ -263,14 +278,25 @@ static int deploy_here(struct deployment *d)
         return code;
     }
     dockerfile_contexts_request(d);
-    if (builder_own() != BUILDER_BUILD) { /* BUILDER_DEPLOY has come first. */
+    /* The first builder prints the warnings of a deploy that moves into the cluster. */
+    const bool may_move = client_builds_layers(d);
+    if (!may_move && builder_own() != BUILDER_BUILD) {
         deployment_warn(d);
     }
     if (d->functions_count > 1 && o->check_index >= 0) {
         return cli_usage("--check-index is about one function; choose it with --function");
     }
-    if (!deployment_each(d, release_plan_take, &code) || !deployment_connect(d, &code) ||
-        !lease_take(d, &code)) {
+    if (!deployment_each(d, release_plan_take, &code)) {
+        return code;
+    }
+    const bool has_leader = deployment_find_leader(d, &code);
+    if (may_move && has_leader && remote_deploy_is_needed(d)) {
+        return remote_deploy_run(d);
+    }
+    if (may_move) {
+        deployment_warn(d);
+    }
+    if (!has_leader || !deployment_connect(d, &code) || !lease_take(d, &code)) {
         return code;
     }
     const bool built = deployment_each(d, function_build, &code);

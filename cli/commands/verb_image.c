@@ -3,6 +3,7 @@
 #include "cli/deploy/image_upload.h"
 #include "cli/image/meter.h"
 
+#include "cli/common/target_architecture.h"
 #include "cli/packages/registry.h"
 #include "common/function/layer_kind.h"
 #include "common/manifest/packages.h"
@@ -96,9 +97,11 @@ static int import_run(struct image_upload *im, struct image_built *image)
         if (im->client == NULL) {
             return code;
         }
-        s = registry_image_build(source, im->client, im->space, im->name, image, &msg);
+        im->architecture = target_architecture_ask(im->client);
+        s = registry_image_build(source, im, image, &msg);
     } else {
-        s = image_build(source, IMAGE_IMPORTED, image, &msg);
+        im->architecture = target_architecture_try(im->cli);
+        s = image_build(source, IMAGE_IMPORTED, im->architecture, image, &msg);
     }
     if (!status_is_ok(s)) {
         return source_fail(s, &msg);

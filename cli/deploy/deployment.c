@@ -9,10 +9,12 @@
 #include "cli/deploy/deploy_sizes.h"
 #include "cli/deploy/deployment_set.h"
 #include "cli/deploy/layer_upload.h"
+#include "cli/deploy/native_code.h"
 #include "cli/deploy/project_path.h"
 #include "cli/deploy/reservation.h"
 #include "cli/deploy/space_check.h"
 #include "cli/image/tool_output.h"
+#include "common/architecture.h"
 #include "common/clock.h"
 #include "common/file.h"
 #include "common/formats/yamldoc.h"
@@ -568,10 +570,25 @@ static bool leader_knows(const struct deployment *d, int *code)
     return false;
 }
 
+static struct status code_check(const struct deployment *d, struct errmsg *msg)
+{
+    char path[CONFIG_PATH_BYTES_MAX + 1];
+    int size;
+    const char *name = entry_name(&d->spec, &size);
+    if (name == NULL) {
+        return native_code_check(d, NULL, msg);
+    }
+    (void)snprintf(path, sizeof path, "%.*s", size, name);
+    return native_code_check(d, path, msg);
+}
+
 static bool spec_fit(struct deployment *d, int *code)
 {
     struct errmsg msg = {.text = ""};
-    const struct status applied = deploy_settings_apply(d, &msg);
+    struct status applied = code_check(d, &msg);
+    if (status_is_ok(applied)) {
+        applied = deploy_settings_apply(d, &msg);
+    }
     if (!status_is_ok(applied)) {
         *code = cli_fail(applied, msg.text);
         return false;
@@ -586,11 +603,18 @@ static bool spec_fit(struct deployment *d, int *code)
     return leader_knows(d, code);
 }
 
+bool deployment_find_leader(struct deployment *d, int *code)
+{
+    if (d->client != NULL) {
+        return true;
+    }
+    d->client = cli_connect(d->cli, code);
+    return d->client != NULL && cli_leader_find(d->client, CLIENT_REQUEST_MS, code);
+}
+
 bool deployment_connect(struct deployment *d, int *code)
 {
-    d->client = cli_connect(d->cli, code);
-    return d->client != NULL && cli_leader_find(d->client, CLIENT_REQUEST_MS, code) &&
-           deployment_each(d, spec_fit, code);
+    return deployment_find_leader(d, code) && deployment_each(d, spec_fit, code);
 }
 
 bool deployment_lacks_secret(const struct deployment *d, const struct secret_use *use,
@@ -717,6 +741,7 @@ static bool spec_send(struct deployment *d, uint64_t check_index, bool dry_run, 
                    .functions = d->at + 1 == d->functions_count ? (uint32_t)d->functions_count : 0,
                    .staged = d->staged,
                    .lease = d->lease,
+                   .architecture = architecture_own()->name,
                    .lease_detached = d->lease_detached,
                    .inventory = bytes_of(d->code->inventory.data, d->code->inventory.size)}};
     bool sent = cli_upload(d->client, upload, &sending, &m, CLIENT_REQUEST_MS, &a, &answer, code);
@@ -753,7 +778,10 @@ void deployment_trial_request(const struct deployment *d)
     struct message answer;
     struct errmsg ignored = {.text = ""};
     const struct message m = {.type = MESSAGE_DEPLOY,
-                              .deploy = {.spec = &spec, .dry_run = true, .trial = true}};
+                              .deploy = {.spec = &spec,
+                                         .dry_run = true,
+                                         .trial = true,
+                                         .architecture = architecture_own()->name}};
     (void)!status_is_ok(client_ask(d->client, &m, CLIENT_REQUEST_MS, &a, &answer, &ignored));
     arena_close(&a);
 }
@@ -767,9 +795,11 @@ bool deployment_is_denied(const struct deployment *d, struct errmsg *why)
     struct message answer;
     struct errmsg ignored = {.text = ""};
     const char *text, *leader;
-    const struct message m = {
-        .type = MESSAGE_DEPLOY,
-        .deploy = {.spec = &spec, .check_index = CHECK_INDEX_NEW - 1, .dry_run = true}};
+    const struct message m = {.type = MESSAGE_DEPLOY,
+                              .deploy = {.spec = &spec,
+                                         .check_index = CHECK_INDEX_NEW - 1,
+                                         .dry_run = true,
+                                         .architecture = architecture_own()->name}};
     const bool denied =
         client_leader_reads(d->client) >= DRY_RUN_VERSION &&
         status_is_ok(client_ask(d->client, &m, CLIENT_REQUEST_MS, &a, &answer, &ignored)) &&

@@ -124,6 +124,8 @@ void deployment_code_choose(struct deployment *d);
  * Otherwise Node.js would prefer it to the layer. */
 NODISCARD struct status deployment_modules_omit(struct deployment *d, const char *folder,
                                                 size_t size);
+/* Connects to the leader, unless it has done so before. */
+bool deployment_find_leader(struct deployment *d, int *code);
 /* Connects to the leader, and checks that the leader understands each specification. */
 bool deployment_connect(struct deployment *d, int *code);
 /* check_index: as in the message deploy. */

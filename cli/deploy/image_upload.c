@@ -329,6 +329,7 @@ bool image_upload_run(struct image_upload *to, int *code)
         .type = MESSAGE_IMAGE_PUT,
         .image_put = {.spec = &spec,
                       .function = to->function,
+                      .architecture = to->architecture->name,
                       .inventory = bytes_of(to->image->inventory.data, to->image->inventory.size)}};
     struct errmsg msg = {.text = ""};
     struct status s = form_choose(&im, &m, &msg);

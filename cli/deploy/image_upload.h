@@ -16,10 +16,11 @@ struct image_upload {
     struct cli *cli;
     struct client *client;
     const struct image_built *image;
-    const char *space, *name;             /* space is empty for a shared image */
-    const char *function;                 /* that a layer is for; NULL for an imported image */
-    struct digest key;                    /* of a layer: image_spec.build_keys; zero: none */
-    bool (*renew)(void *data, int *code); /* between batches of chunks; may be NULL */
+    const struct architecture *architecture; /* that the image is for */
+    const char *space, *name;                /* space is empty for a shared image */
+    const char *function;                    /* that a layer is for; NULL for an imported image */
+    struct digest key;                       /* of a layer: image_spec.build_keys; zero: none */
+    bool (*renew)(void *data, int *code);    /* between batches of chunks; may be NULL */
     void *data;
     struct image_upload_counts counts; /* image_upload_run adds to them */
     bool damaged; /* set by a failure: the file does not match its chunk list */

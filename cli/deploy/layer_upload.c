@@ -103,6 +103,7 @@ static bool layer_send(struct layer_upload *u, const struct deployment_layer *la
     struct image_upload to = {.cli = d->cli,
                               .client = d->client,
                               .image = &image,
+                              .architecture = architecture_own(),
                               .space = space.text,
                               .name = layer->name,
                               .key = layer->key,

@@ -3,6 +3,7 @@
 #include "cli/common/builder_files.h"
 #include "cli/common/builder_preamble.h"
 #include "cli/common/large_files.h"
+#include "cli/common/target_architecture.h"
 #include "cli/common/workspace_roots.h"
 #include "cli/deploy/build_context.h"
 #include "cli/image/beneath.h"
@@ -296,13 +297,27 @@ static struct status run_once(struct remote *r, int *code, struct errmsg *msg)
                                            "the deploy may have been done; run it again");
 }
 
+bool remote_deploy_is_needed(const struct deployment *d)
+{
+    const struct architecture *cluster = target_architecture_ask(d->client);
+    if (cluster == architecture_own()) {
+        return false;
+    }
+    (void)fprintf(stderr, "building in the cluster, because it is %s and this machine is %s\n",
+                  cluster->name, architecture_own()->name);
+    return true;
+}
+
 int remote_deploy_run(struct deployment *d)
 {
     struct remote r = {.deployment = d};
     struct errmsg msg = {.text = ""};
     struct name space;
     int code = CLI_DONE;
-    if (!space_find(d, &space, &code) || (d->client = cli_connect(d->cli, &code)) == NULL) {
+    if (!space_find(d, &space, &code)) {
+        return code;
+    }
+    if (d->client == NULL && (d->client = cli_connect(d->cli, &code)) == NULL) {
         return code;
     }
     d->context_reads = build_context_first_reads(d);

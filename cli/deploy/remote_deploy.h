@@ -7,6 +7,10 @@
 
 #include "cli/deploy/deployment.h"
 
+/* After deployment_find_leader: whether the cluster has another architecture. If so, it says that
+ * the build moves there. */
+bool remote_deploy_is_needed(const struct deployment *d);
+
 /* After deployment_open. Prints what the builder prints, writes the lock files that it hands back,
  * and returns its exit code. */
 int remote_deploy_run(struct deployment *d);

@@ -1,6 +1,7 @@
 #include "cli/exercise/probe.h"
 
 #include "cli/common/leader_link.h"
+#include "cli/common/target_architecture.h"
 #include "cli/common/usable_nodes.h"
 #include "cli/deploy/deployment.h"
 #include "cli/dev/function_url.h"
@@ -129,7 +130,17 @@ static struct status deploy(struct cli *cli, struct trial *t, uint32_t nodes, st
     if (intact && nodes > 0) {
         spec_fit(&d.spec, t, nodes);
     }
-    bool sent = intact && deployment_connect(&d, &code) && deployment_send(&d, 0, &code);
+    const bool connected = intact && deployment_find_leader(&d, &code);
+    const struct architecture *cluster =
+        connected ? target_architecture_ask(d.client) : architecture_own();
+    if (cluster != architecture_own()) {
+        deployment_close(&d);
+        return status_fail(msg, STATUS_UNSUPPORTED,
+                           "this machine's probe function is for %s, but the cluster is %s; run "
+                           "the exercise on an %s machine, such as a node",
+                           architecture_own()->name, cluster->name, cluster->name);
+    }
+    bool sent = connected && deployment_connect(&d, &code) && deployment_send(&d, 0, &code);
     deployment_close(&d);
     return sent ? status_ok()
            : code == CLI_DENIED

@@ -3,6 +3,7 @@ skep_library(skep_image
   SOURCES
     beneath.c
     bytecode.c
+    elf_file.c
     image.c
     image_cutting.c
     image_loose.c

@@ -2,6 +2,7 @@
 
 #include "cli/image/beneath.h"
 #include "cli/image/bytecode.h"
+#include "cli/image/elf_file.h"
 #include "cli/image/image_cutting.h"
 #include "cli/image/image_loose.h"
 #include "cli/image/image_saved.h"
@@ -17,6 +18,7 @@
 #include "common/formats/archive_lib.h"
 #include "common/host_programs.h"
 #include "common/mem.h"
+#include "common/rootfs/root_path.h"
 #include "common/store/chunks.h"
 #include "common/units.h"
 #include "common/vuln/package_search.h"
@@ -41,6 +43,7 @@ struct build {
     struct image_built out;
     const char *source;
     enum image_use use;
+    const struct architecture *architecture;
     bool plain_modes, removes_layers;
     char root[PATH_BYTES + 8], layout[PATH_BYTES + 8 + NAME_MAX], file[PATH_BYTES + 8];
     char outer[PATH_BYTES + 8]; /* an unpacked archive: `layout`, or the folder above it */
@@ -71,7 +74,7 @@ static struct status layer_take(struct build *b, const struct layout_layer *laye
 static struct status form_take(struct build *b, enum layout_form form, struct errmsg *msg)
 {
     struct layout_image image;
-    TRY(layout_find(b->layout_fd, form, &b->out.arena, &image, msg));
+    TRY(layout_find(b->layout_fd, form, b->architecture, &b->out.arena, &image, msg));
     for (size_t i = 0; i < image.layers_count; i++) {
         char quoted[QUOTE_STRING_BYTES];
         const char *path = image.layers[i].path;
@@ -285,6 +288,24 @@ static struct status pack(struct build *b, struct errmsg *msg)
     return file_take(&b->out, b->file, msg);
 }
 
+/* A root file system has no configuration that names its architecture, so its shell tells. */
+static struct status shell_check(const struct build *b, int root, struct errmsg *msg)
+{
+    char shell[ROOT_PATH_BYTES_MAX + 1];
+    const bool has_config = b->out.config.json.size > 0;
+    if (b->use != IMAGE_IMPORTED || has_config || !beneath_resolve(root, "/bin/sh", true, shell)) {
+        return status_ok();
+    }
+    const struct architecture *found = elf_file_architecture(root, shell);
+    if (found == NULL || found == b->architecture) {
+        return status_ok();
+    }
+    return status_fail(
+        msg, STATUS_UNSUPPORTED,
+        "%s: /bin/sh is for %s, but the cluster is %s; import a root file system for %s", b->source,
+        found->name, b->architecture->name, b->architecture->name);
+}
+
 static struct status build_run(struct build *b, struct errmsg *msg)
 {
     if (mkdir(b->root, 0700) != 0) {
@@ -300,6 +321,7 @@ static struct status build_run(struct build *b, struct errmsg *msg)
     b->out.entries = b->unpack.entries;
     b->out.skipped = b->unpack.skipped;
     TRY(s);
+    TRY(shell_check(b, root, msg));
     (void)beneath_remove(AT_FDCWD, b->outer);
     b->out.has_run = b->use == IMAGE_IMPORTED;
     TRY(b->out.has_run ? run_derive(&b->unpack, &b->out.config, &b->out.arena, msg) : status_ok());
@@ -318,6 +340,7 @@ struct status image_build_in(const struct image_recipe *recipe, struct image_bui
     }
     *b = (struct build){.source = recipe->source,
                         .use = recipe->use,
+                        .architecture = recipe->architecture,
                         .plain_modes = recipe->plain_modes,
                         .removes_layers = recipe->removes_layers,
                         .layout_fd = -1};
@@ -350,7 +373,8 @@ struct status image_build_in(const struct image_recipe *recipe, struct image_bui
     return s;
 }
 
-struct status image_build(const char *source, enum image_use use, struct image_built *out,
+struct status image_build(const char *source, enum image_use use,
+                          const struct architecture *architecture, struct image_built *out,
                           struct errmsg *msg)
 {
     char folder[PATH_BYTES - 8];
@@ -363,7 +387,8 @@ struct status image_build(const char *source, enum image_use use, struct image_b
     if (!work_folder_make(folder)) {
         return status_fail(msg, status_from_errno(errno), "%s: %s", folder, strerror(errno));
     }
-    const struct image_recipe recipe = {.source = source, .use = use, .folder = folder};
+    const struct image_recipe recipe = {
+        .source = source, .use = use, .architecture = architecture, .folder = folder};
     meter_begin("image", "packing", 0);
     struct status s = image_build_in(&recipe, out, msg);
     meter_end();

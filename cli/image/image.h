@@ -51,12 +51,14 @@ enum image_use { IMAGE_OF_LAYER, IMAGE_IMPORTED };
 /* NOT_FOUND, DENIED, INVALID, UNSUPPORTED, CORRUPT (a digest does not fit), LIMIT, IO, NOMEM; the
  * message names the file and what is wrong. *out is written only on success. Temporary files are
  * made below $TMPDIR (/tmp without), and are gone afterwards. */
-NODISCARD struct status image_build(const char *source, enum image_use use, struct image_built *out,
-                                    struct errmsg *msg);
+NODISCARD struct status image_build(const char *source, enum image_use use,
+                                    const struct architecture *architecture,
+                                    struct image_built *out, struct errmsg *msg);
 
 struct image_recipe {
     const char *source; /* a layer's directory is linked, not copied, and its modes may change */
     enum image_use use;
+    const struct architecture *architecture; /* that an imported image must be for */
     const char *folder;  /* exists; gets the temporary files, and keeps IMAGE_SAVED_FILE */
     bool plain_modes;    /* as in struct image_unpack */
     bool removes_layers; /* the source is a pulled image: each layer's file is deleted once read */

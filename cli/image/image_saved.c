@@ -158,7 +158,7 @@ struct status image_saved_config(const char *folder, struct arena *a, struct oci
                           ? status_ok()
                           : file_error(msg, "read", "config");
     if (status_is_ok(s) && text.size > 0) {
-        s = oci_config_decode(bytes_of(text.data, text.size), a, out, msg);
+        s = oci_config_decode(bytes_of(text.data, text.size), architecture_own(), a, out, msg);
     }
     buffer_close(&text);
     return status_prefix(msg, s, "%s", folder);

@@ -23,6 +23,7 @@ enum { READ_BYTES = 64 << 10 };
 struct finder {
     int folder;
     enum layout_form form;
+    const struct architecture *wanted;
     struct arena *arena;
     struct buffer json; /* the file that was read last */
     unsigned read;      /* blobs, of indexes in indexes too */
@@ -167,7 +168,8 @@ void layout_layer_remove(int folder, const struct layout_image *image, size_t in
 static struct status image_begin(struct finder *f, size_t layers, struct layout_image *out,
                                  struct errmsg *msg)
 {
-    TRY(oci_config_decode(bytes_of(f->json.data, f->json.size), f->arena, &out->config, msg));
+    TRY(oci_config_decode(bytes_of(f->json.data, f->json.size), f->wanted, f->arena, &out->config,
+                          msg));
     if (out->config.diff_ids_count != layers) {
         return status_fail(msg, STATUS_INVALID,
                            "the manifest has %zu layers and the configuration %zu", layers,
@@ -223,7 +225,7 @@ static struct status index_take(struct finder *f, unsigned depth, struct layout_
                                 struct errmsg *msg)
 {
     struct oci_index index;
-    TRY(oci_index_decode(bytes_of(f->json.data, f->json.size), f->arena, &index, msg));
+    TRY(oci_index_decode(bytes_of(f->json.data, f->json.size), f->wanted, f->arena, &index, msg));
     struct layout_image image;
     const struct oci_target *found = NULL;
     struct status first = status_ok();
@@ -233,9 +235,9 @@ static struct status index_take(struct finder *f, unsigned depth, struct layout_
         struct status s = target_take(f, t, depth + 1, &image, &why);
         if (status_is_ok(s) && found != NULL) {
             return status_fail(msg, STATUS_INVALID,
-                               "index: holds several images for linux/amd64 (\"%s\", \"%s\"); save "
+                               "index: holds several images for linux/%s (\"%s\", \"%s\"); save "
                                "and import each image separately",
-                               found->name, t->name);
+                               f->wanted->debian, found->name, t->name);
         }
         if (status_is_ok(s)) {
             found = t;
@@ -287,10 +289,10 @@ static struct status docker_take(struct finder *f, struct layout_image *out, str
     return status_ok();
 }
 
-struct status layout_find(int folder, enum layout_form form, struct arena *a,
-                          struct layout_image *out, struct errmsg *msg)
+struct status layout_find(int folder, enum layout_form form, const struct architecture *wanted,
+                          struct arena *a, struct layout_image *out, struct errmsg *msg)
 {
-    struct finder f = {.folder = folder, .form = form, .arena = a};
+    struct finder f = {.folder = folder, .form = form, .wanted = wanted, .arena = a};
     struct status s =
         document_read(folder, form == LAYOUT_OCI ? "index.json" : "manifest.json", &f.json, msg);
     if (status_is_ok(s)) {

@@ -34,9 +34,11 @@ struct layout_image {
  * LAYOUT_NONE. */
 enum layout_form layout_form(int folder, enum layout_form *second);
 
-/* The one image for linux/amd64. NOT_FOUND: a form that names no image, or a missing file; INVALID,
- * UNSUPPORTED, CORRUPT, LIMIT, IO, NOMEM. *out is written only on success. */
-NODISCARD struct status layout_find(int folder, enum layout_form form, struct arena *a,
+/* The one image for Linux on that architecture. NOT_FOUND: a form that names no image, or a
+ * missing file; INVALID, UNSUPPORTED, CORRUPT, LIMIT, IO, NOMEM. *out is written only on
+ * success. */
+NODISCARD struct status layout_find(int folder, enum layout_form form,
+                                    const struct architecture *wanted, struct arena *a,
                                     struct layout_image *out, struct errmsg *msg);
 
 /* Opens a layer's file and checks it against what it must be. NOT_FOUND, INVALID, CORRUPT, IO. */

@@ -104,16 +104,9 @@ static bool ends_with(const char *text, const char *end)
     return size >= end_size && strcmp(text + size - end_size, end) == 0;
 }
 
-/* As containerd reads what people write there. */
-static bool architecture_is_ours(const char *name)
-{
-    return strcasecmp(name, "amd64") == 0 || strcasecmp(name, "x86_64") == 0 ||
-           strcasecmp(name, "x86-64") == 0;
-}
-
 enum platform { PLATFORM_OURS, PLATFORM_NONE, PLATFORM_OTHER };
 
-static enum platform platform_of(const json_t *entry)
+static enum platform platform_of(const json_t *entry, const struct architecture *wanted)
 {
     const json_t *p = json_object_get(entry, "platform");
     const char *architecture = text_of(p, "architecture");
@@ -121,19 +114,21 @@ static enum platform platform_of(const json_t *entry)
     if (architecture == NULL || architecture[0] == '\0') {
         return PLATFORM_NONE;
     }
-    return architecture_is_ours(architecture) &&
+    return architecture_find(architecture) == wanted &&
                    (os == NULL || os[0] == '\0' || strcasecmp(os, "linux") == 0)
                ? PLATFORM_OURS
                : PLATFORM_OTHER;
 }
 
-/* Of amd64: 1 runs everywhere, 2 to 4 on newer processors only. */
+/* A lower number runs on more processors: v1 before v2 of amd64, v8 before v8.2 of arm64. */
 static unsigned variant_of(const json_t *entry)
 {
     const char *text = text_of(json_object_get(entry, "platform"), "variant");
-    return text != NULL && text[0] == 'v' && text[1] >= '1' && text[1] <= '9'
-               ? (unsigned)(text[1] - '0')
-               : 1;
+    if (text == NULL || text[0] != 'v' || text[1] < '1' || text[1] > '9') {
+        return 10; /* as v1 */
+    }
+    const bool has_minor = text[2] == '.' && text[3] >= '0' && text[3] <= '9';
+    return (unsigned)(text[1] - '0') * 10 + (has_minor ? (unsigned)(text[3] - '0') : 0);
 }
 
 /* Tools name an image whole, or by its tag alone. */
@@ -185,19 +180,20 @@ static void target_add(struct oci_index *index, unsigned *variants, const struct
 }
 
 /* Names the platform of the first entry that has one: people build for their own machine. */
-static struct status fail_platform(const json_t *list, struct errmsg *msg)
+static struct status fail_platform(const json_t *list, const struct architecture *wanted,
+                                   struct errmsg *msg)
 {
     char quoted[QUOTE_STRING_BYTES];
     const char *has = text_of(json_object_get(json_array_get(list, 0), "platform"), "architecture");
     text_quote(has == NULL ? "" : has, has == NULL ? 0 : strlen(has), quoted);
     return status_fail(msg, STATUS_UNSUPPORTED,
-                       "index: no image for linux/amd64, but for \"%s\"; build it with --platform "
-                       "linux/amd64",
-                       quoted);
+                       "index: no image for linux/%s, but for \"%s\"; build it with --platform "
+                       "linux/%s",
+                       wanted->debian, quoted, wanted->debian);
 }
 
-static struct status index_take(const json_t *root, struct arena *a, struct oci_index *out,
-                                struct errmsg *msg)
+static struct status index_take(const json_t *root, const struct architecture *wanted,
+                                struct arena *a, struct oci_index *out, struct errmsg *msg)
 {
     const json_t *list = json_object_get(root, "manifests");
     size_t size = json_array_size(list);
@@ -212,11 +208,11 @@ static struct status index_take(const json_t *root, struct arena *a, struct oci_
     }
     enum platform use = PLATFORM_OTHER;
     for (size_t i = 0; i < size; i++) {
-        enum platform p = platform_of(json_array_get(list, i));
+        enum platform p = platform_of(json_array_get(list, i), wanted);
         use = p < use ? p : use;
     }
     if (use == PLATFORM_OTHER) {
-        return fail_platform(list, msg);
+        return fail_platform(list, wanted, msg);
     }
     unsigned variants[OCI_MANIFESTS_MAX];
     struct oci_index index = {.targets = arena_zalloc(a, size, sizeof index.targets[0])};
@@ -225,7 +221,7 @@ static struct status index_take(const json_t *root, struct arena *a, struct oci_
     }
     for (size_t i = 0; i < size; i++) {
         const json_t *entry = json_array_get(list, i);
-        if (platform_of(entry) == use) {
+        if (platform_of(entry, wanted) == use) {
             struct oci_target t;
             TRY(target_take(entry, a, &t, msg));
             target_add(&index, variants, &t, variant_of(entry));
@@ -235,12 +231,12 @@ static struct status index_take(const json_t *root, struct arena *a, struct oci_
     return status_ok();
 }
 
-struct status oci_index_decode(struct bytes json, struct arena *a, struct oci_index *out,
-                               struct errmsg *msg)
+struct status oci_index_decode(struct bytes json, const struct architecture *wanted,
+                               struct arena *a, struct oci_index *out, struct errmsg *msg)
 {
     json_t *root;
     TRY(json_load("index", json, &root, msg));
-    struct status s = index_take(root, a, out, msg);
+    struct status s = index_take(root, wanted, a, out, msg);
     json_decref(root);
     return s;
 }
@@ -418,21 +414,21 @@ static struct status run_take(const json_t *from, struct arena *a, struct oci_co
     return status_ok();
 }
 
-static struct status config_take(const json_t *root, struct arena *a, struct oci_config *out,
-                                 struct errmsg *msg)
+static struct status config_take(const json_t *root, const struct architecture *wanted,
+                                 struct arena *a, struct oci_config *out, struct errmsg *msg)
 {
     struct oci_config c = {.workdir = ""};
     const char *architecture = text_of(root, "architecture");
     const char *os = text_of(root, "os");
-    if (architecture == NULL || !architecture_is_ours(architecture) ||
+    if (architecture == NULL || architecture_find(architecture) != wanted ||
         (os != NULL && os[0] != '\0' && strcasecmp(os, "linux") != 0)) {
         char quoted[QUOTE_STRING_BYTES];
         text_quote(architecture == NULL ? "" : architecture,
                    architecture == NULL ? 0 : strlen(architecture), quoted);
         return status_fail(msg, STATUS_UNSUPPORTED,
-                           "config: the image is for architecture \"%s\"; linux on amd64 is "
-                           "needed: build it with --platform linux/amd64",
-                           quoted);
+                           "config: the image is for architecture \"%s\"; linux on %s is "
+                           "needed: build it with --platform linux/%s",
+                           quoted, wanted->debian, wanted->debian);
     }
     const json_t *run = json_object_get(root, "config");
     const char *workdir = text_of(run, "WorkingDir");
@@ -456,13 +452,13 @@ static struct status config_take(const json_t *root, struct arena *a, struct oci
     return status_ok();
 }
 
-struct status oci_config_decode(struct bytes json, struct arena *a, struct oci_config *out,
-                                struct errmsg *msg)
+struct status oci_config_decode(struct bytes json, const struct architecture *wanted,
+                                struct arena *a, struct oci_config *out, struct errmsg *msg)
 {
     json_t *root;
     TRY(json_load("config", json, &root, msg));
     const char *copy = arena_text(a, (const char *)json.data, json.size);
-    struct status s = copy != NULL ? config_take(root, a, out, msg)
+    struct status s = copy != NULL ? config_take(root, wanted, a, out, msg)
                                    : status_fail(msg, STATUS_NOMEM, "out of memory");
     json_decref(root);
     if (status_is_ok(s)) {

@@ -6,6 +6,7 @@
 #ifndef CLI_IMAGE_OCI_H
 #define CLI_IMAGE_OCI_H
 
+#include "common/architecture.h"
 #include "common/arena.h"
 #include "common/buffer.h"
 #include "common/function/image_ref.h"
@@ -36,8 +37,8 @@ struct oci_target {
     const char *name; /* which image it is; "" when the index does not say */
 };
 
-/* What of an index may be an image for linux/amd64. Two tags of one image are one target, and of
- * two variants the one for more processors is taken. */
+/* What of an index may be an image for Linux on the architecture. Two tags of one image are
+ * one target, and of two variants the one for more processors is taken. */
 struct oci_index {
     struct oci_target *targets; /* in the arena */
     size_t count;
@@ -76,12 +77,14 @@ struct oci_config {
  * architecture, another kind of layer), LIMIT, NOMEM. *out is written only on success. */
 
 /* Entries without a platform count when none has one that fits. NOT_FOUND: there are no entries. */
-NODISCARD struct status oci_index_decode(struct bytes json, struct arena *a, struct oci_index *out,
+NODISCARD struct status oci_index_decode(struct bytes json, const struct architecture *wanted,
+                                         struct arena *a, struct oci_index *out,
                                          struct errmsg *msg);
 NODISCARD struct status oci_manifest_decode(struct bytes json, struct arena *a,
                                             struct oci_manifest *out, struct errmsg *msg);
-NODISCARD struct status oci_config_decode(struct bytes json, struct arena *a,
-                                          struct oci_config *out, struct errmsg *msg);
+NODISCARD struct status oci_config_decode(struct bytes json, const struct architecture *wanted,
+                                          struct arena *a, struct oci_config *out,
+                                          struct errmsg *msg);
 NODISCARD struct status docker_manifest_decode(struct bytes json, struct arena *a,
                                                struct docker_manifest *out, struct errmsg *msg);
 

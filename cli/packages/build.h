@@ -8,6 +8,7 @@
 #ifndef CLI_PACKAGES_BUILD_H
 #define CLI_PACKAGES_BUILD_H
 
+#include "common/architecture.h"
 #include "common/arena.h"
 #include "common/buffer.h"
 #include "common/status.h"
@@ -31,12 +32,13 @@ struct words {
 struct project {
     struct arena arena;
     const struct function_spec *spec;
-    const struct deployment *deployment; /* NULL in an installer */
-    const char *folder;                  /* the function's directory, absolute */
-    bool locked;                         /* --locked: no lock file may change */
-    bool stacks;                         /* the cluster takes several layers of a kind */
-    bool names_by_lists;                 /* the cluster takes layers that their lists name */
-    bool conda_gpu;                      /* A function with a GPU uses this conda environment. */
+    const struct deployment *deployment;   /* NULL in an installer */
+    const char *folder;                    /* the function's directory, absolute */
+    const struct architecture *import_for; /* of skep image import; otherwise NULL */
+    bool locked;                           /* --locked: no lock file may change */
+    bool stacks;                           /* the cluster takes several layers of a kind */
+    bool names_by_lists;                   /* the cluster takes layers that their lists name */
+    bool conda_gpu;                        /* A function with a GPU uses this conda environment. */
     /* The Python that will run the function, as far as an earlier build or the image tells. */
     const char *python_version; /* "3.11"; NULL: not known */
     const char *conda_python;   /* a program on this machine; NULL without conda */
@@ -71,6 +73,8 @@ struct build {
     const char *file;      /* that the manifest names; NULL: it lists packages */
     struct words named;    /* the packages of the manifest's list */
     const char *lock_name; /* relative to the function's directory */
+    const char
+        *usual_lock_name; /* that name before lock_file_choose; NULL: both architectures share it */
 
     /* Set by ecosystem.inputs. */
     struct buffer inputs;  /* a change of these bytes makes the lock file stale */
@@ -107,8 +111,9 @@ struct build {
 
 struct ecosystem {
     const char *name, *tool;
-    bool tool_locks;    /* the tool itself keeps the lock file up to date, which has no header */
-    bool keeps_tree;    /* a later build runs programs of the tree */
+    bool tool_locks; /* the tool itself keeps the lock file up to date, which has no header */
+    bool lock_fits_one_architecture; /* Skep's own lock file does */
+    bool keeps_tree;                 /* a later build runs programs of the tree */
     bool lock_is_whole; /* the lock and the variant determine the layer, without the inputs */
     bool is_image;      /* the tree is a container image */
     bool runs_git;      /* its tools may fetch packages with git */

@@ -4,6 +4,7 @@
 #include "cli/packages/lock_names.h"
 #include "cli/packages/python.h"
 
+#include "cli/packages/lock_file.h"
 #include "common/formats/yamldoc.h"
 #include "common/function/layer_kind.h"
 #include "common/json_buffer.h"
@@ -66,7 +67,7 @@ static void python_only_inputs(struct build *b)
 {
     const char *version = b->project->python_version != NULL ? b->project->python_version : "3";
     b->project->conda_gpu = false;
-    b->lock_name = build_text(b, PYTHON_LOCK_FORMAT, version);
+    lock_file_choose(b, build_text(b, PYTHON_LOCK_FORMAT, version));
     words_add(b, &b->wanted, build_text(b, "python=%s", version));
     build_input(b, b->wanted.items[0]);
 }
@@ -279,6 +280,7 @@ static void conda_announce(struct build *b, const char *tree)
 
 const struct ecosystem ecosystem_conda = {.name = "conda",
                                           .tool = "micromamba",
+                                          .lock_fits_one_architecture = true,
                                           .keeps_tree = true,
                                           .lock_is_whole = true,
                                           .lock_serves = conda_lock_serves,

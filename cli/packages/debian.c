@@ -205,6 +205,7 @@ static void debian_announce(struct build *b, const char *tree)
 
 const struct ecosystem ecosystem_debian = {.name = "debian",
                                            .tool = "mmdebstrap",
+                                           .lock_fits_one_architecture = true,
                                            .lock_is_whole = true,
                                            .lock_serves = debian_lock_serves,
                                            .inputs = debian_inputs,

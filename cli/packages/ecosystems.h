@@ -6,7 +6,7 @@
 
 #include "cli/packages/lock_names.h"
 
-/* Starts the build of a set of the project's function. The caller then sets b->lock_name. */
+/* Starts the build of a set of the project's function. The caller then calls lock_file_choose. */
 void ecosystem_begin(struct build *b, struct project *p, enum package_set set, struct errmsg *msg);
 /* Reads the build's inputs and its lock file. */
 NODISCARD struct status ecosystem_read(struct build *b);

@@ -5,6 +5,7 @@
 #include "cli/common/builder_files.h"
 #include "cli/common/workspace_roots.h"
 #include "cli/packages/ecosystems.h"
+#include "cli/packages/lock_file.h"
 #include "cli/packages/parts.h"
 #include "common/child_spawn.h"
 #include "common/cleanup.h"
@@ -77,7 +78,7 @@ static struct status order_take(struct installer *n)
         words_add(&n->build, &n->build.named, order_text(n, "image"));
     }
     n->build.survey_only = json_is_true(json_object_get(n->order, "survey_only"));
-    n->build.lock_name = order_text(n, "lock_name");
+    lock_file_choose(&n->build, order_text(n, "lock_name"));
     return status_ok();
 }
 

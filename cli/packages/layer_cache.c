@@ -17,7 +17,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/utsname.h>
 
 /* Changes when the same inputs would give another layer. */
 #define FORMAT "2"
@@ -40,12 +39,10 @@ static struct status root_find(struct build *b, char **out)
 
 struct status layer_cache_key(struct build *b, bool has_parts, struct digest *out)
 {
-    struct utsname machine = {0};
-    (void)uname(&machine);
     const size_t inputs = b->ecosystem->lock_is_whole ? 0 : b->inputs.size;
     const char *head =
-        build_text(b, FORMAT " %s %s %zu %zu%s\n", b->ecosystem->name, machine.machine, inputs,
-                   b->variant.size, has_parts ? " parts" : "");
+        build_text(b, FORMAT " %s %s %zu %zu%s\n", b->ecosystem->name, architecture_own()->machine,
+                   inputs, b->variant.size, has_parts ? " parts" : "");
     const struct bytes parts[] = {bytes_of(head, strlen(head)), bytes_of(b->inputs.data, inputs),
                                   bytes_of(b->variant.data, b->variant.size),
                                   bytes_of(b->lock, strlen(b->lock))};
@@ -198,6 +195,7 @@ static struct status image_make(struct build *b, const struct deployment_layer *
     const bool holds_weights = e->part_make != NULL;
     struct image_recipe recipe = {.source = b->tree,
                                   .use = e->is_image ? IMAGE_IMPORTED : IMAGE_OF_LAYER,
+                                  .architecture = architecture_own(),
                                   .folder = folder,
                                   .removes_layers = e == &ecosystem_registry,
                                   .plain_modes = e == &ecosystem_python || holds_weights,

@@ -1,12 +1,52 @@
 #include "cli/packages/lock_file.h"
 
 #include "cli/common/builder_files.h"
+#include "cli/packages/lock_names.h"
 #include "common/store/digest.h"
 
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #define LOCK_TITLE "# Written by skep deploy. Delete this file to resolve the packages again.\n"
+
+static bool exists(struct build *b, const char *name)
+{
+    return access(build_path(b, name), F_OK) == 0;
+}
+
+/* The author's own pins of Python packages are a requirements file, which uv installs anywhere. */
+static bool is_authors_requirements(struct build *b, const char *name)
+{
+    char *text = NULL;
+    return b->ecosystem == &ecosystem_python && status_is_ok(build_read(b, name, &text)) &&
+           !lock_file_is_own(text);
+}
+
+void lock_file_choose(struct build *b, const char *usual)
+{
+    b->lock_name = usual;
+    if (usual == NULL || !b->ecosystem->lock_fits_one_architecture) {
+        return;
+    }
+    b->usual_lock_name = usual;
+    const char *own = lock_name_for(b, usual, architecture_own());
+    if (exists(b, own) || !is_authors_requirements(b, usual)) {
+        b->lock_name = own;
+    }
+}
+
+void lock_file_warn_of_other(struct build *b, const char *usual)
+{
+    const struct architecture *own = architecture_own();
+    const struct architecture *other =
+        own == &ARCHITECTURE_X86_64 ? &ARCHITECTURE_ARM64 : &ARCHITECTURE_X86_64;
+    const char *name = lock_name_for(b, usual, other);
+    if (exists(b, name)) {
+        (void)fprintf(stderr, "warning: %s is for %s, and is not used; this %s cluster uses %s\n",
+                      name, other->name, own->name, lock_name_for(b, usual, own));
+    }
+}
 
 /* Returns the lock of a file of Skep's that was written for the present inputs; otherwise NULL. */
 static const char *current_lock(struct build *b)
@@ -19,13 +59,19 @@ static const char *current_lock(struct build *b)
     return e->lock_is_stale != NULL && e->lock_is_stale(b, lock) ? NULL : lock;
 }
 
-struct status lock_file_header(struct build *b, struct bytes inputs, const char **out)
+/* With the architecture in its header, a file that was renamed for the other is out of date. */
+struct status lock_file_header(struct build *b, struct bytes inputs, bool fits_one_architecture,
+                               const char **out)
 {
     struct digest digest;
     char hex[DIGEST_STRING_BYTES];
     TRY(digest_of(&inputs, 1, &digest));
     digest_format(&digest, hex);
-    *out = build_text(b, LOCK_TITLE "# inputs: %s\n", hex);
+    const char *line = "";
+    if (fits_one_architecture && architecture_own() != &ARCHITECTURE_X86_64) {
+        line = build_text(b, "# architecture: %s\n", architecture_own()->name);
+    }
+    *out = build_text(b, LOCK_TITLE "%s# inputs: %s\n", line, hex);
     return status_ok();
 }
 
@@ -34,7 +80,8 @@ static struct status own_read(struct build *b)
     char *text = NULL;
     b->header = "";
     if (!b->ecosystem->tool_locks) {
-        TRY(lock_file_header(b, bytes_of(b->inputs.data, b->inputs.size), &b->header));
+        TRY(lock_file_header(b, bytes_of(b->inputs.data, b->inputs.size),
+                             b->ecosystem->lock_fits_one_architecture, &b->header));
     }
     const struct status read = build_read(b, b->lock_name, &text);
     b->on_disk = text;
@@ -106,6 +153,9 @@ struct status lock_file_read(struct build *b)
         (void)fprintf(stderr, "warning: %s is installed instead of %s; to use that file, %s\n",
                       b->lock_name, b->native.lock_name, b->native.advice);
         b->native.lock_name = NULL;
+    }
+    if (b->on_disk == NULL && b->usual_lock_name != NULL) {
+        lock_file_warn_of_other(b, b->usual_lock_name);
     }
     if (b->objection != NULL && !has_lock) {
         return status_fail(b->msg, STATUS_INVALID, "%s", b->objection);

@@ -6,8 +6,14 @@
 
 #include "cli/packages/build.h"
 
+/* Sets b->lock_name to the file for this machine's architecture. `usual` may be NULL. */
+void lock_file_choose(struct build *b, const char *usual);
+/* For a missing lock file that fits only one architecture: warns if the other architecture has a
+ * file of that usual name. */
+void lock_file_warn_of_other(struct build *b, const char *usual);
 /* The first lines of a lock file that Skep writes, which have the digest of the inputs. */
-NODISCARD struct status lock_file_header(struct build *b, struct bytes inputs, const char **out);
+NODISCARD struct status lock_file_header(struct build *b, struct bytes inputs,
+                                         bool fits_one_architecture, const char **out);
 /* Whether Skep has written the lock file with this text. */
 bool lock_file_is_own(const char *text);
 /* After ecosystem.inputs. Sets b->lock if a file holds for the present inputs, and otherwise

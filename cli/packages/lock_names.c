@@ -1,5 +1,6 @@
 #include "cli/packages/lock_names.h"
 
+#include "common/check.h"
 #include "common/manifest/packages.h"
 
 #include <string.h>
@@ -218,4 +219,15 @@ const char *lock_name_of(struct build *b, const struct manifest_functions *m, si
         }
     }
     return set != SET_FILES ? name_choose(b, sorted, names, wanted) : NULL;
+}
+
+const char *lock_name_for(struct build *b, const char *usual,
+                          const struct architecture *architecture)
+{
+    if (architecture == &ARCHITECTURE_X86_64) {
+        return usual;
+    }
+    const char *ending = strrchr(usual, '.');
+    CHECK(ending != NULL);
+    return build_text(b, "%.*s.%s.lock", (int)(ending - usual), usual, architecture->name);
 }

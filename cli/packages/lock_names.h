@@ -5,6 +5,7 @@
  *     deps.lock           the usual name for deps.txt
  *     deps.txt.lock       if another file, such as deps.yml, has that name
  *     train.deps.lock     if the function train installs the same file, or a list, differently
+ *     deps.arm64.lock     on arm64, if the lock file fits only one architecture
  *
  * Thread: any; no I/O. */
 #ifndef CLI_PACKAGES_LOCK_NAMES_H
@@ -39,5 +40,8 @@ bool package_set_equals(const struct function_spec *x, const struct function_spe
  * NULL for SET_FILES. */
 const char *lock_name_of(struct build *b, const struct manifest_functions *m, size_t place,
                          enum package_set set);
+/* The name that a lock file for only one architecture has there. `usual` ends in .lock. */
+const char *lock_name_for(struct build *b, const char *usual,
+                          const struct architecture *architecture);
 
 #endif

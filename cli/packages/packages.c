@@ -237,7 +237,7 @@ static struct status python_choose(struct deployment *d, struct project *p, bool
         return status_ok();
     }
     ecosystem_begin(&b, p, SET_PIP, msg);
-    b.lock_name = lock_name_of(&b, &d->manifest, d->functions[d->at].place, SET_PIP);
+    lock_file_choose(&b, lock_name_of(&b, &d->manifest, d->functions[d->at].place, SET_PIP));
     /* An answer replaces its arena, with the limit, so the project's arena must not receive it. */
     struct arena answer = {0};
     const bool answered =
@@ -275,7 +275,7 @@ static struct status sets_get(struct deployment *d, struct project *p, struct se
         }
         struct build *b = &all->builds[set];
         ecosystem_begin(b, p, set, msg);
-        b->lock_name = lock_name_of(b, &d->manifest, d->functions[d->at].place, set);
+        lock_file_choose(b, lock_name_of(b, &d->manifest, d->functions[d->at].place, set));
         const struct status got = set_get(d, all, set);
         TRY(set == SET_IMAGE ? status_prefix(msg, got, "image")
                              : status_prefix(msg, got, "packages.%s", b->ecosystem->name));

@@ -281,6 +281,7 @@ static struct status python_install(struct build *b)
 
 const struct ecosystem ecosystem_python = {.name = "python",
                                            .tool = "uv",
+                                           .lock_fits_one_architecture = true,
                                            .runs_git = true,
                                            .inputs = python_inputs,
                                            .lock_flaw = python_lock_flaw,

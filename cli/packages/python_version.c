@@ -1,6 +1,7 @@
 /* Chooses the Python that a function's packages are installed for, and where that Python comes
  * from. */
 #include "cli/packages/lock_file.h"
+#include "cli/packages/lock_names.h"
 #include "cli/packages/python.h"
 #include "cli/packages/uv.h"
 
@@ -162,7 +163,8 @@ struct status python_version_choose(struct build *b, const struct words *nodes, 
     b->project->python_version = w.named;
     TRY(w.named == NULL ? default_choose(b, &w, nodes, &use) : status_ok());
     const char *version = b->project->python_version;
-    *from_conda = has_file(b, build_text(b, PYTHON_LOCK_FORMAT, version));
+    const char *usual_lock = build_text(b, PYTHON_LOCK_FORMAT, version);
+    *from_conda = has_file(b, lock_name_for(b, usual_lock, architecture_own()));
     if (*from_conda || use == CONDA_NO || words_have(nodes, version)) {
         return status_ok();
     }

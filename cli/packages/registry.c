@@ -35,6 +35,12 @@ static const char *tls_option(struct build *b, const char *reference, const char
                                               : NULL;
 }
 
+/* Only an import may be for another architecture than this machine's. */
+static const struct architecture *architecture_of(const struct build *b)
+{
+    return b->project->import_for != NULL ? b->project->import_for : architecture_own();
+}
+
 /* skopeo refuses a tag beside a digest. */
 static const char *repository_of(struct build *b, const char *reference)
 {
@@ -123,7 +129,7 @@ struct status registry_survey(struct build *b)
     for (int depth = 0; depth < OCI_INDEX_DEPTH_MAX && oci_json_kind(json) != OCI_JSON_MANIFEST;
          depth++) {
         struct oci_index index;
-        TRY(oci_index_decode(json, arena, &index, b->msg));
+        TRY(oci_index_decode(json, architecture_of(b), arena, &index, b->msg));
         TRY(manifest_fetch(b, reference_pin(b, &index.targets[0].blob.digest), &json));
     }
     struct oci_manifest *manifest = mem_must(arena_alloc(arena, sizeof *manifest));
@@ -233,7 +239,8 @@ static struct status registry_install(struct build *b)
     TRY(b->lock == NULL ? registry_lock_make(b) : status_ok());
     const char *pinned = build_lines(b, b->lock).items[0];
     b->lock = build_text(b, "%s\n", pinned);
-    WORDS_ADD(b, &command, "skopeo", "--override-os=linux", "--override-arch=amd64", "copy",
+    WORDS_ADD(b, &command, "skopeo", "--override-os=linux",
+              build_text(b, "--override-arch=%s", architecture_of(b)->debian), "copy",
               "--retry-times=2", pinned, tls_option(b, pinned, "src-"));
     return surveyed != NULL ? copy_with_cache(b, surveyed, &command) : copy_whole(b, &command);
 }
@@ -252,8 +259,11 @@ static struct status import_pull(struct build *b, struct image_built *out)
 {
     TRY(registry_install(b));
     (void)fprintf(stderr, "copied %s", b->lock);
-    const struct image_recipe recipe = {
-        .source = b->tree, .use = IMAGE_IMPORTED, .folder = b->work, .removes_layers = true};
+    const struct image_recipe recipe = {.source = b->tree,
+                                        .use = IMAGE_IMPORTED,
+                                        .architecture = architecture_of(b),
+                                        .folder = b->work,
+                                        .removes_layers = true};
     meter_begin("image", "packing", 0);
     const struct status s = image_build_in(&recipe, out, b->msg);
     meter_end();
@@ -282,14 +292,15 @@ static struct status import_run(struct build *b, struct client *client, const ch
     return s;
 }
 
-struct status registry_image_build(const char *reference, struct client *client, const char *space,
-                                   const char *name, struct image_built *out, struct errmsg *msg)
+struct status registry_image_build(const char *reference, const struct image_upload *to,
+                                   struct image_built *out, struct errmsg *msg)
 {
     TRY(status_prefix(msg, registry_reference_check(reference, msg), "the source"));
-    struct project p = {.arena = {.bytes_max = SIZE_MAX / 2}, .folder = "."};
+    struct project p = {
+        .arena = {.bytes_max = SIZE_MAX / 2}, .folder = ".", .import_for = to->architecture};
     struct build b = {.project = &p, .ecosystem = &ecosystem_registry, .msg = msg};
     words_add(&b, &b.named, reference);
-    const struct status s = import_run(&b, client, space, name, out);
+    const struct status s = import_run(&b, to->client, to->space, to->name, out);
     arena_close(&p.arena);
     return s;
 }

@@ -4,13 +4,12 @@
 #ifndef CLI_PACKAGES_REGISTRY_H
 #define CLI_PACKAGES_REGISTRY_H
 
+#include "cli/deploy/image_upload.h"
 #include "cli/image/image.h"
 
-struct client;
 /* As image_build, for docker://NAME. Prints the reference with the digest that it had. LIMIT before
- * the download if the namespace cannot store the image; `space` is empty for a shared image. */
-NODISCARD struct status registry_image_build(const char *reference, struct client *client,
-                                             const char *space, const char *name,
+ * the download if the namespace cannot store the image. `to` has no image yet. */
+NODISCARD struct status registry_image_build(const char *reference, const struct image_upload *to,
                                              struct image_built *out, struct errmsg *msg);
 
 struct build;

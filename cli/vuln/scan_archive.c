@@ -67,6 +67,7 @@ static struct status tar_close(struct tar *t, struct errmsg *msg)
 
 struct layer {
     struct tar tar;
+    const struct architecture *architecture;
     struct buffer dpkg, apk, npm; /* files that list many packages */
     unsigned number;              /* paths have numbers, since a name may hold "../" */
     bool has_release;
@@ -97,14 +98,14 @@ static struct status package_add(struct layer *l, const struct package_line *p)
         release_add(l, p);
     } else if (p->kind == PACKAGE_DEB) {
         return buffer_printf(&l->dpkg,
-                             "Package: %s\nStatus: install ok installed\nArchitecture: amd64\n"
+                             "Package: %s\nStatus: install ok installed\nArchitecture: %s\n"
                              "Source: %s (%s)\nVersion: %s\n\n",
-                             p->name, source,
+                             p->name, l->architecture->debian, source,
                              p->source_version[0] != '\0' ? p->source_version : p->version,
                              p->version);
     } else if (p->kind == PACKAGE_APK) {
-        return buffer_printf(&l->apk, "P:%s\nV:%s\nA:x86_64\no:%s\n\n", p->name, p->version,
-                             source);
+        return buffer_printf(&l->apk, "P:%s\nV:%s\nA:%s\no:%s\n\n", p->name, p->version,
+                             l->architecture->machine, source);
     } else if (p->kind == PACKAGE_PYPI) {
         (void)snprintf(path, sizeof path, "app/site-packages/p%u.dist-info/METADATA", l->number);
         tar_print(&l->tar, path, "Metadata-Version: 2.1\nName: %s\nVersion: %s\n", p->name,
@@ -133,9 +134,10 @@ static void list_add(struct layer *l, const char *path, struct buffer *list)
     buffer_close(list);
 }
 
-static struct status layer_write(struct bytes inventory, int fd, struct errmsg *msg)
+static struct status layer_write(struct bytes inventory, const struct architecture *architecture,
+                                 int fd, struct errmsg *msg)
 {
-    struct layer l = {.tar = tar_open(fd)};
+    struct layer l = {.tar = tar_open(fd), .architecture = architecture};
     struct package_line p;
     struct status s = status_ok();
     while (status_is_ok(s) && package_inventory_next(&inventory, &p)) {
@@ -151,7 +153,8 @@ static struct status layer_write(struct bytes inventory, int fd, struct errmsg *
 
 /* ---- The image ---- */
 
-static struct status image_write(struct bytes layer, int fd, struct errmsg *msg)
+static struct status image_write(struct bytes layer, const struct architecture *architecture,
+                                 int fd, struct errmsg *msg)
 {
     struct digest digest;
     char hex[DIGEST_STRING_BYTES];
@@ -160,10 +163,10 @@ static struct status image_write(struct bytes layer, int fd, struct errmsg *msg)
     struct tar t = tar_open(fd);
     tar_add(&t, "layer.tar", layer);
     tar_print(&t, "config.json",
-              "{\"architecture\":\"amd64\",\"os\":\"linux\",\"config\":{},"
+              "{\"architecture\":\"%s\",\"os\":\"linux\",\"config\":{},"
               "\"history\":[{\"created_by\":\"skep vuln scan\"}],"
               "\"rootfs\":{\"type\":\"layers\",\"diff_ids\":[\"sha256:%s\"]}}\n",
-              hex);
+              architecture->debian, hex);
     tar_print(&t, "manifest.json",
               "[{\"Config\":\"config.json\",\"RepoTags\":[\"inventory:%.12s\"],"
               "\"Layers\":[\"layer.tar\"]}]\n",
@@ -171,18 +174,19 @@ static struct status image_write(struct bytes layer, int fd, struct errmsg *msg)
     return tar_close(&t, msg);
 }
 
-struct status scan_archive_write(struct bytes inventory, int fd, struct errmsg *msg)
+struct status scan_archive_write(struct bytes inventory, const struct architecture *architecture,
+                                 int fd, struct errmsg *msg)
 {
     AUTO_CLOSE int layer = -1;
     TRY(archive_load(msg));
     TRY(child_input(bytes_of(NULL, 0), &layer, msg));
-    TRY(layer_write(inventory, layer, msg));
+    TRY(layer_write(inventory, architecture, layer, msg));
     const size_t size = (size_t)lseek(layer, 0, SEEK_END);
     void *bytes = mmap(NULL, size, PROT_READ, MAP_PRIVATE, layer, 0);
     if (bytes == MAP_FAILED) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
-    const struct status s = image_write(bytes_of(bytes, size), fd, msg);
+    const struct status s = image_write(bytes_of(bytes, size), architecture, fd, msg);
     (void)munmap(bytes, size);
     return s;
 }

@@ -6,9 +6,12 @@
 #ifndef CLI_VULN_SCAN_ARCHIVE_H
 #define CLI_VULN_SCAN_ARCHIVE_H
 
+#include "common/architecture.h"
 #include "common/buffer.h"
 
 /* inventory: a checked text. UNSUPPORTED without libarchive, IO, NOMEM. */
-NODISCARD struct status scan_archive_write(struct bytes inventory, int fd, struct errmsg *msg);
+NODISCARD struct status scan_archive_write(struct bytes inventory,
+                                           const struct architecture *architecture, int fd,
+                                           struct errmsg *msg);
 
 #endif

@@ -106,7 +106,7 @@ struct status scanner_run(const struct scanner *s, struct bytes inventory, struc
         return status_fail(msg, STATUS_IO, "cannot create %.300s: %s", path, strerror(errno));
     }
     int code = 0;
-    struct status status = scan_archive_write(inventory, archive, msg);
+    struct status status = scan_archive_write(inventory, s->architecture, archive, msg);
     status = status_is_ok(status) ? process_run(s, path, output, &code, msg) : status;
     (void)unlink(path);
     return status_is_ok(status) ? report_take(s, inventory, output, code, out, msg) : status;

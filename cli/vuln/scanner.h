@@ -10,6 +10,7 @@
 struct scanner {
     char *const *argv; /* {} stands for the archive, which is otherwise the last argument */
     uint64_t timeout_ms;
+    const struct architecture *architecture; /* the cluster's */
     struct exploited_list exploited;
     struct client *client; /* is kept connected while the scanner runs */
 };

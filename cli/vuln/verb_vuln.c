@@ -1,5 +1,6 @@
 /* skep vuln scan, list and show. */
 #include "cli/common/cli.h"
+#include "cli/common/target_architecture.h"
 #include "cli/vuln/scanner.h"
 
 #include <inttypes.h>
@@ -159,6 +160,7 @@ static int scan_all(struct cli *cli, struct cli_answer *answer)
                      .scanner = *(const struct scanner *)answer->data,
                      .name = "none"};
     s.scanner.client = s.client;
+    s.scanner.architecture = target_architecture_ask(s.client);
     struct records *all = &answer->records;
     struct errmsg msg = {.text = ""};
     if (all->rows_count > 0) {

@@ -4,6 +4,7 @@ usage: dockerfile.py WHEEL < REQUEST
 
 The request and the answer are JSON. The answer has `error`; or what the request lacks: the images that it `needs`, and the paths that a step `reads`; or
 `stages`, `config` and `notes`. The request's `files` are those at and below its own `reads`, in which only * is a wildcard.
+Its `architecture` lists the names of the nodes' architecture, first that of OCI.
 A stage refers to earlier stages by their index, and the last stage is the result. Configurations have the form of OCI.
 """
 
@@ -38,8 +39,6 @@ LINKS_MAX = 40
 ID_MAX = 65535
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 SCRIPT = "/run/heredoc"
-PLATFORM = {side + key: value for side in ("BUILD", "TARGET")
-            for key, value in {"PLATFORM": "linux/amd64", "OS": "linux", "OSVERSION": "", "ARCH": "amd64", "VARIANT": ""}.items()}
 PROXIES = {spell(f"{kind}_proxy") for kind in ("http", "https", "ftp", "no", "all") for spell in (str.lower, str.upper)}
 FLAGS = {"FROM": {"platform"}, "RUN": {"mount", "network"}, "COPY": {"from", "chown", "chmod", "link", "exclude"},
          "ADD": {"chown", "chmod", "link", "exclude"}, "HEALTHCHECK": {"interval", "timeout", "start-period", "start-interval", "retries"}}
@@ -468,7 +467,10 @@ class Plan:
     def __init__(self, request: Json) -> None:
         self.request, self.is_fragment = request, "text" in request
         self.given: dict[str, str] = request["args"]
-        self.globals = PLATFORM | {"TARGETSTAGE": request["target"] or "default"}
+        self.architecture: list[str] = request["architecture"]
+        platform = {"PLATFORM": f"linux/{self.architecture[0]}", "OS": "linux", "OSVERSION": "", "ARCH": self.architecture[0], "VARIANT": ""}
+        self.globals = {side + key: value for side in ("BUILD", "TARGET") for key, value in platform.items()}
+        self.globals |= {"TARGETSTAGE": request["target"] or "default"}
         self.declared = PROXIES | set(self.globals)
         self.blocks: list[list[Line]] = [[]] if self.is_fragment else []
         self.names: dict[str, int] = {}
@@ -551,8 +553,8 @@ class Plan:
     def base(self, block: int) -> int | str:
         line = self.blocks[block][0]
         platform = self.expand("".join(flags(line, "platform")), self.globals)
-        if not re.fullmatch(r"|linux|(linux/)?(amd64|x86[_-]64)(/v\d)?", platform.lower()):
-            raise unsupported(f"the platform {platform}", "nodes run linux/amd64")
+        if not re.fullmatch(rf"|linux|(linux/)?({'|'.join(self.architecture)})(/v\d(\.\d)?)?", platform.lower()):
+            raise unsupported(f"the platform {platform}", f"nodes run linux/{self.architecture[0]}")
         name = self.expand(line.args[0], self.globals)
         if not name or name[-1] in ":/@" or name[0] in ":/":
             raise ValueError(f"{line.args[0]} gives the image \"{name}\"; declare its variables with ARG before the first FROM, and set them in build.args")

@@ -103,7 +103,7 @@ static void build(struct storing *t)
     char source[PATH_BYTES];
     image_built_close(&t->image);
     const struct status built = image_build(folder_path(&t->nodes.folder, "source", source),
-                                            IMAGE_IMPORTED, &t->image, &msg);
+                                            IMAGE_IMPORTED, architecture_own(), &t->image, &msg);
     assert_string_equal(msg.text, "");
     assert_true(status_is_ok(built));
     assert_true(status_is_ok(image_map_list(&t->image.content, 0, &t->list_bytes)));

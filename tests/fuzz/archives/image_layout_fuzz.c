@@ -123,7 +123,7 @@ static void build(const char *source)
 {
     struct image_built b;
     struct errmsg msg = {""};
-    struct status s = image_build(source, IMAGE_IMPORTED, &b, &msg);
+    struct status s = image_build(source, IMAGE_IMPORTED, &ARCHITECTURE_X86_64, &b, &msg);
     CHECK(!status_is_ok(s) && msg.text[0] != '\0'); /* there is no mkfs.erofs */
     CHECK(strpbrk(msg.text, "\n\r\x1b") == NULL);
 }

@@ -21,9 +21,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct oci_manifest manifest;
     struct oci_config config;
     struct docker_manifest docker;
-    judged(oci_index_decode(json, &a, &index, &msg), &msg);
+    judged(oci_index_decode(json, &ARCHITECTURE_X86_64, &a, &index, &msg), &msg);
     judged(oci_manifest_decode(json, &a, &manifest, &msg), &msg);
-    judged(oci_config_decode(json, &a, &config, &msg), &msg);
+    judged(oci_config_decode(json, &ARCHITECTURE_X86_64, &a, &config, &msg), &msg);
     judged(docker_manifest_decode(json, &a, &docker, &msg), &msg);
     (void)oci_json_kind(json);
     arena_close(&a);

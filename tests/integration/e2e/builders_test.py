@@ -179,6 +179,17 @@ class Authors(StepCase):
         self.assertEqual([name for name in IGNORE_FILES if name in sent.strip().split("|")],
                          ["keep.log", "sub/data/x", "sub/cache/deep/a.bin", "d1.tmp", "x9", "own", "naïve ✓.txt", "notes.lock"])
 
+    def test_a_lock_file_of_the_other_architecture_is_not_used(self):
+        own, other = "requirements.lock", "requirements.arm64.lock"
+        if os.uname().machine == "aarch64":
+            own, other = other, own
+        text = "# Written by skep deploy.\nmissing==1.0\n"
+        folder = self.project("locks", "{python: [base]}", {other: text})
+        self.refused(FAILED, folder, "--locked", says=f"{own} is missing")
+        self.assertRegex(self.remote(folder)[1], f"warning: {other} is for .*, and is not used; this .* cluster uses {own}")
+        self.assertIn("base==1.0", (folder / own).read_text())
+        self.assertEqual((folder / other).read_text(), text)
+
     def test_a_builder_runs_only_one_deploy_of_a_safe_archive(self):
         Api(**self.web).ok("POST", "/actions/builder.prepare", {"name": "skep.deploy"})
         builder = self.enterContext(skep.Client(**self.web)).function("skep.deploy")

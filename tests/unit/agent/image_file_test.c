@@ -46,7 +46,8 @@ static int setup(void **state)
         mem_free(bytes);
         (void)close(fd);
     }
-    struct status s = image_build(f->source, IMAGE_IMPORTED, &f->image, &f->msg);
+    struct status s =
+        image_build(f->source, IMAGE_IMPORTED, architecture_own(), &f->image, &f->msg);
     if (!status_is_ok(s)) {
         fail_msg("%s", f->msg.text);
     }

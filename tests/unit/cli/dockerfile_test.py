@@ -36,7 +36,7 @@ class Planner(unittest.TestCase):
         (self.folder / "Dockerfile").write_bytes(dockerfile.encode() if isinstance(dockerfile, str) else dockerfile)
         (self.folder / ".dockerignore").write_text(rules)
         return PROGRAM["plan"]({"name": "Dockerfile", "folder": str(self.folder), "ignore": ".dockerignore", "files": self.files, "args": {}, "target": "",
-                                "images": IMAGES, "defaults": ".git\n.venv/\n", "is_upload": False} | more)
+                                "images": IMAGES, "defaults": ".git\n.venv/\n", "is_upload": False, "architecture": ["amd64", "x86_64", "x86-64"]} | more)
 
     def step(self, lines: str, rules: str = "", **more: Any) -> Any:
         return self.plan(f"FROM server\n{lines}\n", rules, **more)["stages"][-1]["steps"][-1]
@@ -135,6 +135,12 @@ class Planner(unittest.TestCase):
             self.assertRegex(self.plan(f"FROM base\n\n{line}\n").get("error", line), f"^Dockerfile:3: .*{says}")
         self.assertRegex(self.plan("# syntax=other/language\nFROM base")["error"], "^Dockerfile:1: the syntax")
         self.assertRegex(self.plan(b"FROM base\nRUN echo \xe4")["error"], "^Dockerfile:2: .*UTF-8")
+
+    def test_the_platform_is_that_of_the_nodes(self) -> None:
+        arm64 = {"architecture": ["arm64", "aarch64", "arm64"]}
+        planned = self.plan("FROM --platform=linux/arm64/v8 base\nARG TARGETARCH BUILDPLATFORM\nENV A=$TARGETARCH:$BUILDPLATFORM\n", **arm64)
+        self.assertIn("A=arm64:linux/arm64", planned["config"]["Env"])
+        self.assertRegex(self.plan("FROM --platform=linux/amd64 base\n", **arm64)["error"], "linux/amd64.*nodes run linux/arm64")
 
     def test_limits_hold_at_their_boundaries(self) -> None:
         for line, most in ("FROM base\n", 99), ("RUN x\n", 1000), ("#", (1 << 20) - 10), ("ENV A=x$A$A\n", 16):

@@ -113,7 +113,8 @@ static struct image_upload_counts upload_run(unsigned change_at)
     const uint64_t bytes = (uint64_t)CHUNKS * CHUNK_BYTES;
     const struct image_built image = {
         .fd = zeros, .bytes = bytes, .content = {bytes, true, chunks, CHUNKS}};
-    struct image_upload upload = {.image = &image, .space = "shop", .name = "model"};
+    struct image_upload upload = {
+        .image = &image, .architecture = architecture_own(), .space = "shop", .name = "model"};
     int code = CLI_DONE;
     assert_true(image_upload_run(&upload, &code));
     return upload.counts;

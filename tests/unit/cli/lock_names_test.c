@@ -97,10 +97,23 @@ static void the_suffix_of_a_run_does_not_change_the_order(void **state)
                  "npm.lock | a-f-b-dev-ann.npm.lock | ");
 }
 
+static void arm64_has_names_of_its_own(void **state)
+{
+    (void)state;
+    struct project p = {.arena = {0}};
+    struct build b = {.project = &p};
+    assert_string_equal(lock_name_for(&b, "a.d/deps.txt.lock", &ARCHITECTURE_X86_64),
+                        "a.d/deps.txt.lock");
+    assert_string_equal(lock_name_for(&b, "a.d/deps.txt.lock", &ARCHITECTURE_ARM64),
+                        "a.d/deps.txt.arm64.lock");
+    arena_close(&p.arena);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_lock_file_is_named_after_its_file),
+        cmocka_unit_test(arm64_has_names_of_its_own),
         cmocka_unit_test(files_with_one_stem_get_two_lock_files),
         cmocka_unit_test(functions_share_a_lock_file_only_if_they_resolve_alike),
         cmocka_unit_test(the_order_of_functions_does_not_matter),

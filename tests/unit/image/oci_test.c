@@ -43,7 +43,8 @@ static struct oci_index index_of(struct arena *a, const char *entries)
     struct oci_index index;
     struct errmsg msg;
     assert_int_equal(buffer_printf(&json, "{\"manifests\": [%s]}", entries).code, STATUS_OK);
-    if (!status_is_ok(oci_index_decode(bytes_of(json.data, json.size), a, &index, &msg))) {
+    if (!status_is_ok(oci_index_decode(bytes_of(json.data, json.size), &ARCHITECTURE_X86_64, a,
+                                       &index, &msg))) {
         fail_msg("%s", msg.text);
     }
     buffer_close(&json);
@@ -108,11 +109,14 @@ static void an_index_of_others_or_of_nothing_is_refused(void **state)
     struct errmsg msg;
     const char *arm =
         "{\"manifests\": [" ENTRY("1", "manifest.v1+json", PLATFORM("arm64", "v8")) "]}";
-    assert_int_equal(oci_index_decode(text(arm), &a, &i, &msg).code, STATUS_UNSUPPORTED);
+    assert_int_equal(oci_index_decode(text(arm), &ARCHITECTURE_X86_64, &a, &i, &msg).code,
+                     STATUS_UNSUPPORTED);
     says(&msg, "no image for linux/amd64, but for \"arm64\"");
     static const char *const nothing[] = {"{\"manifests\": []}", "{\"manifests\": null}"};
     for (size_t n = 0; n < 2; n++) {
-        assert_int_equal(oci_index_decode(text(nothing[n]), &a, &i, &msg).code, STATUS_NOT_FOUND);
+        assert_int_equal(
+            oci_index_decode(text(nothing[n]), &ARCHITECTURE_X86_64, &a, &i, &msg).code,
+            STATUS_NOT_FOUND);
         says(&msg, "names no image");
     }
     arena_close(&a);
@@ -138,7 +142,8 @@ static void what_is_malformed_is_named(void **state)
         "{\"manifests\": [], \"manifests\": []}",
     };
     for (size_t i = 0; i < sizeof indexes / sizeof indexes[0]; i++) {
-        assert_int_not_equal(oci_index_decode(text(indexes[i]), &a, &t, &msg).code, STATUS_OK);
+        assert_int_not_equal(
+            oci_index_decode(text(indexes[i]), &ARCHITECTURE_X86_64, &a, &t, &msg).code, STATUS_OK);
         says(&msg, "index");
     }
     assert_int_equal(oci_manifest_decode(text("{}"), &a, &m, &msg).code, STATUS_INVALID);
@@ -194,7 +199,8 @@ static void a_configuration_is_read(void **state)
     const char *json = "{\"architecture\": \"amd64\", \"os\": \"linux\", \"config\": {\"Env\": "
                        "[\"A=1\"], \"WorkingDir\": \"/w\", \"Entrypoint\": [\"e\"], \"Cmd\": "
                        "[\"c\", \"d\"]}, \"rootfs\": {\"diff_ids\": [\"sha256:" HEX "\"]}}";
-    assert_int_equal(oci_config_decode(text(json), &a, &c, NULL).code, STATUS_OK);
+    assert_int_equal(oci_config_decode(text(json), &ARCHITECTURE_X86_64, &a, &c, NULL).code,
+                     STATUS_OK);
     assert_int_equal(c.env_count, 1);
     assert_string_equal(c.env[0], "A=1");
     assert_string_equal(c.workdir, "/w");
@@ -211,7 +217,8 @@ static void another_architecture_is_refused(void **state)
     struct oci_config c;
     struct errmsg msg;
     const char *json = "{\"architecture\": \"arm64\", \"rootfs\": {\"diff_ids\": []}}";
-    assert_int_equal(oci_config_decode(text(json), &a, &c, &msg).code, STATUS_UNSUPPORTED);
+    assert_int_equal(oci_config_decode(text(json), &ARCHITECTURE_X86_64, &a, &c, &msg).code,
+                     STATUS_UNSUPPORTED);
     says(&msg, "arm64");
     arena_close(&a);
 }
@@ -245,10 +252,13 @@ static void too_much_json_is_refused(void **state)
     assert_int_equal(buffer_reserve(&json, OCI_JSON_BYTES_MAX + 1).code, STATUS_OK);
     memset(json.data, ' ', OCI_JSON_BYTES_MAX + 1);
     struct errmsg msg;
-    assert_int_equal(
-        oci_index_decode(bytes_of(json.data, OCI_JSON_BYTES_MAX + 1), &a, &t, &msg).code,
-        STATUS_LIMIT);
-    assert_int_equal(oci_index_decode(bytes_of(json.data, OCI_JSON_BYTES_MAX), &a, &t, &msg).code,
+    assert_int_equal(oci_index_decode(bytes_of(json.data, OCI_JSON_BYTES_MAX + 1),
+                                      &ARCHITECTURE_X86_64, &a, &t, &msg)
+                         .code,
+                     STATUS_LIMIT);
+    assert_int_equal(oci_index_decode(bytes_of(json.data, OCI_JSON_BYTES_MAX), &ARCHITECTURE_X86_64,
+                                      &a, &t, &msg)
+                         .code,
                      STATUS_INVALID);
     buffer_close(&json);
 }
@@ -281,12 +291,42 @@ static void ports_and_signals_are_read(void **state)
         struct oci_config c;
         (void)snprintf(json, sizeof json, "{\"architecture\": \"amd64\", \"config\": {\"%s\": %s}}",
                        cases[i].key, cases[i].value);
-        assert_int_equal(oci_config_decode(text(json), &a, &c, NULL).code, STATUS_OK);
+        assert_int_equal(oci_config_decode(text(json), &ARCHITECTURE_X86_64, &a, &c, NULL).code,
+                         STATUS_OK);
         assert_int_equal(image_run_http_port(&c.run), cases[i].port);
         assert_int_equal(c.run.stop_signal, cases[i].stop);
         assert_string_equal(c.ignored != NULL ? c.ignored : "", cases[i].ignored);
         arena_close(&a);
     }
+}
+
+static void arm64_takes_its_lowest_variant(void **state)
+{
+    (void)state;
+    struct arena a = {0};
+    struct oci_index index;
+    struct oci_config config;
+    struct errmsg msg;
+    /* clang-format off */
+    const char *json = "{\"manifests\": ["
+        ENTRY("1", "manifest.v1+json", PLATFORM("amd64", "")) ","
+        ENTRY("2", "manifest.v1+json", PLATFORM("arm", "v7")) ","
+        ENTRY("3", "manifest.v1+json", PLATFORM("arm64", "v8.2")) ","
+        ENTRY("4", "manifest.v1+json", PLATFORM("arm64", "v8")) ","
+        ENTRY("5", "manifest.v1+json", PLATFORM("arm64", "v9")) "]}";
+    /* clang-format on */
+    assert_true(status_is_ok(oci_index_decode(text(json), &ARCHITECTURE_ARM64, &a, &index, &msg)));
+    assert_int_equal(index.count, 1);
+    assert_int_equal(index.targets[0].blob.digest.v[0], 0x40);
+
+    json = "{\"architecture\": \"aarch64\", \"rootfs\": {\"diff_ids\": []}}";
+    assert_true(
+        status_is_ok(oci_config_decode(text(json), &ARCHITECTURE_ARM64, &a, &config, &msg)));
+    json = "{\"architecture\": \"amd64\", \"rootfs\": {\"diff_ids\": []}}";
+    assert_false(
+        status_is_ok(oci_config_decode(text(json), &ARCHITECTURE_ARM64, &a, &config, &msg)));
+    says(&msg, "\"amd64\"; linux on arm64 is needed");
+    arena_close(&a);
 }
 
 int main(void)
@@ -301,6 +341,7 @@ int main(void)
         cmocka_unit_test(layers_keep_their_order_and_have_a_limit),
         cmocka_unit_test(a_configuration_is_read),
         cmocka_unit_test(ports_and_signals_are_read),
+        cmocka_unit_test(arm64_takes_its_lowest_variant),
         cmocka_unit_test(another_architecture_is_refused),
         cmocka_unit_test(a_docker_manifest_names_one_image),
         cmocka_unit_test(too_much_json_is_refused),

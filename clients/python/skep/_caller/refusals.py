@@ -23,6 +23,7 @@ _ADVICE = {
     "allow_concurrent_inputs": "use @skep.concurrent",
     "mounts": "use Image.add_local_dir",
     "network_file_systems": "use volumes=",
+    "platform": "remove it, since images are built for the cluster's architecture",
 }
 # With these values, a keyword asks for what Skep does anyway.
 _AS_IN_SKEP = {

@@ -223,7 +223,7 @@ def _keep_locks(stage: Path, locks: Path, prunes: bool) -> None:
     with contextlib.suppress(OSError):  # The program's directory may be read-only.
         for lock in stage.glob("*.lock"):
             kept = locks / lock.name
-            stem = lock.stem.rpartition(".")[2]
+            stem = lock.stem.removesuffix(".arm64").rpartition(".")[2]
             is_of_image = lock.name.startswith("image.")
             is_of_packages = stem.startswith(("pip-", "conda-")) and not is_of_image
             if prunes and is_of_packages and stem not in inputs:

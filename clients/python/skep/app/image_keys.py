@@ -80,7 +80,7 @@ class Built:
         self.keys: dict[str, Any] = {"env": {}, "packages": {}}
         self.files: local_files.Files = {}
         self.workdir: str | None = None
-        self.python_locks: list[str] = []  # the lock files of its Python packages
+        self.python_locks: list[str] = []  # the stems of the lock files of its Python packages
         self._build: list[dict[str, Any]] = []
         self._shell_words: list[str] = []
         self._has_uv = False
@@ -134,7 +134,7 @@ class Built:
                 lines.append("--no-build")
             stem = f"pip-{digest(lines, self.keys)}"
             packages["python"] = self.deploy.write(f"{stem}.txt", "\n".join(lines) + "\n")
-            self.python_locks.append(f"{stem}.lock")
+            self.python_locks.append(stem)
 
     def _add_tools(self) -> None:
         plan, at = self.plan, self.plan.base.at
@@ -230,7 +230,7 @@ class Built:
             self._run(step, python_steps.install_command(step, has_conda))
             return
         stem = self.plan.lock_stem(step)
-        self.python_locks.append(f"{stem}.lock")
+        self.python_locks.append(stem)
         self.deploy.write(f"{stem}.txt", "# A lock file is kept while it has such a file.\n")
         self._run(
             step,

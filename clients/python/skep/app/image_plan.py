@@ -217,7 +217,7 @@ class ImagePlan:
 
     def _earlier_fallback(self, locks: Path | None) -> Reason | None:
         for step in self.pips:
-            lock = f"{self.lock_stem(step)}.lock"
+            lock = self.lock_stem(step) + cluster.lock_ending()
             if locks is not None and (locks / lock).exists():
                 return Reason(step.at, f"an earlier deploy did so, and wrote {lock}")
         return None

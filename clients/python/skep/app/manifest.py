@@ -287,6 +287,9 @@ class Plan:
             yield from self._in_build_order(callees, seen)
             yield name
 
+    def _has_lock(self, stem: str) -> bool:
+        return any(self.stage.glob(f"*{stem}{cluster.lock_ending()}"))
+
     def give_up_layers(self, only_function: str | None = None) -> bool:
         """After a failed deploy: whether build steps may succeed where package layers have not.
 
@@ -298,7 +301,7 @@ class Plan:
         for name in names:
             image_id, on_node = self._image_of[name]
             built = self._images[image_id, on_node]
-            if all(any(self.stage.glob(f"*{lock}")) for lock in built.python_locks):
+            if all(self._has_lock(stem) for stem in built.python_locks):
                 continue
             if not built.plan.has_layers or not built.plan.layers_may_fail():
                 return False
