@@ -103,6 +103,9 @@ static void guest_run(const struct bait_world *bait, struct harness *h, const ch
     h->spec.mounts = mounts;
     h->spec.mounts_count = MOUNTS;
     h->spec.files_max = 1024; /* The attempt to exceed it opens 1,200 descriptors. */
+    if (name == NULL) { /* All attempts get a cell's limit; a bomb keeps the harness's lower one. */
+        h->spec.pids_max = 64;
+    }
     h->spec.env = (char **)(uintptr_t)bait->inside;
     h->spec.env_count = BAIT_ENV_COUNT;
     (void)snprintf(h->spec.runsc, sizeof h->spec.runsc, "%s", RUNSC);
