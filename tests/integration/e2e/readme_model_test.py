@@ -4,6 +4,7 @@ import os
 import re
 
 from host_python import INSTALL_SECONDS
+from transcripts import MASKS, ROOT
 from tutorials_test import OwnCluster
 
 # How this machine reaches package indexes and the model hub.
@@ -15,6 +16,7 @@ SLOW_OUTPUT = re.compile(r"(?ms)^skep: this step is slow.*?(?=^(packages\.\w+|se
 
 
 class Readme(OwnCluster):
+    MASKS = (*MASKS, (r"\b(cold|restored|standby) [01]/1\b", "ORIGIN CALLS"))
     RETURN_SECONDS = INSTALL_SECONDS
     VARIABLES = {name: value for name, value in os.environ.items()
                  if name.upper().startswith(DOWNLOAD_SETTINGS)
@@ -26,11 +28,15 @@ class Readme(OwnCluster):
             self.deploy_output = output
         return code, output
 
-    def test_the_model_gets_a_snapshot_and_answers(self):
+    def test_the_model_gets_a_snapshot_and_answers_and_spreads(self):
         self.check("skep dev --detach", "...\n")
-        self.follow("README.md", "A model in one file")
+        self.follow("README.md", "Deploy a cluster")
+        self.follow("README.md", "Scale a model across nodes")
         lines = [line for line in SLOW_OUTPUT.sub("", self.deploy_output).splitlines() if not SLOW_STEP.search(line)]
         self.assertLessEqual(len(lines), DEPLOY_LINES_MAX, self.deploy_output)
         self.assertNotRegex(self.deploy_output, r"index \d")
+        # e2e_operate runs this exercise, which takes half a minute.
+        exercise = re.search(r"(?m)^\$ skep exercise run (.*)", (ROOT / "README.md").read_text(encoding="utf-8"))[1]
+        self.check(f"skep exercise plan {exercise}", "...\n")
         self.check("skep dev stop", "...\n")
         self.assert_nothing_is_left()

@@ -48,7 +48,7 @@ class OwnCluster(PageCase):
 class Pages(OwnCluster):
     def test_the_quickstart_of_the_readme(self):
         self.check("skep dev --detach", "...\n")  # deploy/quickstart.sh does this after its build
-        self.follow("README.md", "Test a failure")  # readme_model_test has the model, which needs downloads
+        self.follow("README.md", "Deploy a cluster")  # readme_model_test has the model, which needs downloads
         self.check("skep dev stop", "...\n")
         self.assert_nothing_is_left()
 
