@@ -29,7 +29,7 @@ if(NOT SKEP_SANITIZE AND NOT SKEP_FUZZ AND NOT SKEP_COVERAGE)
   target_link_options(example_hello PRIVATE -static-pie)
 endif()
 set(example_files
-  fastapi/app.py fastapi/skep.yaml
+  fastapi/app.py
   hello/README.md hello/hello.c hello/skep.yaml
   thumbnail/README.md thumbnail/skep.jpg thumbnail/skep.yaml thumbnail/thumb.py
   wordcount/README.md wordcount/skep.yaml wordcount/story.txt wordcount/wordcount.sh)

@@ -12,6 +12,7 @@ import subprocess
 import sys
 import tempfile
 import unittest
+import urllib.parse
 from pathlib import Path
 
 from cluster import wait_for
@@ -27,7 +28,7 @@ class Applications(unittest.TestCase):
     def setUpClass(cls):
         cls.top = Path(tempfile.mkdtemp(prefix="skep-apps."))
         cls.addClassCleanup(shutil.rmtree, cls.top)
-        shutil.copytree(ROOT / "docs/examples", cls.top / "docs/examples", ignore=shutil.ignore_patterns("*.lock"))
+        shutil.copytree(ROOT / "docs/examples", cls.top / "docs/examples", ignore=shutil.ignore_patterns("*.lock", "*.skep-locks"))
         cls.addClassCleanup(cls.shell, "skep dev stop --data $PWD/data")
         cls.shell("skep dev --data $PWD/data --detach")
 
@@ -54,11 +55,11 @@ class Applications(unittest.TestCase):
         self.assertTrue(shutil.which("micromamba"), "this example needs micromamba")
         cold = json.loads(self.readme("digits"))
         self.assertEqual([best["digit"] for best in cold], [0])
-        wait_for(lambda: "offered" in self.column("snapshot list digits", "state"), "a snapshot is made", DEADLINE_SECONDS)
+        wait_for(lambda: "offered" in self.column("snapshot list digits-classifier", "state"), "a snapshot is made", DEADLINE_SECONDS)
         node = self.column("node list", "name")[0]
         self.shell(f"skep node drain {node} --now --wait; skep node uncordon {node}")
-        self.assertEqual(json.loads(self.shell("skep call digits --file docs/examples/digits/zero.json")), cold)
-        self.assertIn(self.column("ps digits", "origin"), (["restored"], ["standby"]))
+        self.assertEqual(json.loads(self.shell("skep call digits-classifier --file docs/examples/digits/zero.json")), cold)
+        self.assertIn(self.column("ps digits-classifier", "origin"), (["restored"], ["standby"]))
 
     def test_the_data_job_turns_50_mb_into_30_mb(self):
         self.readme("orders")
@@ -76,6 +77,13 @@ class Applications(unittest.TestCase):
 
     def test_the_pipeline_counts_each_part_once(self):
         self.assertEqual(json.loads(self.readme("pipeline")), {"primes": 664579, "parts": 100})
+
+    def test_the_fastapi_application_greets(self):
+        self.shell(f"PATH=/usr/bin:$PATH {self.build}/bin/skep deploy docs/examples/fastapi/app.py")  # Debian's Python has FastAPI.
+        url = urllib.parse.urlsplit(self.column("function show greeter", "url")[0])
+        # Not every resolver knows the names under localhost.
+        answer = self.shell(f"curl -fsS --resolve {url.netloc}:127.0.0.1 '{url.geturl()}?name=Ada' -H \"Authorization: Bearer $(skep token personal)\"")
+        self.assertEqual(json.loads(answer), {"greeting": "hello, Ada"})
 
     def test_ffmpeg_from_debian_encodes_opus(self):
         self.readme("transcode")

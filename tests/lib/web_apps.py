@@ -11,6 +11,8 @@ from cluster import wait_for
 RESPONSE_SECONDS = 120  # A first response may wait for a start and a snapshot under gVisor.
 BINARY, CLOSE, PING, PONG = 0x82, 0x88, 0x89, 0x8A  # the first bytes of WebSocket frames
 EXAMPLE = (pathlib.Path(__file__).resolve().parents[2] / "docs/examples/fastapi/app.py").read_text()
+# The plain FastAPI application, which the tests deploy with manifests.
+EXAMPLE = EXAMPLE.replace("import skep\n", "").partition("\ngreeter = skep.App")[0]
 
 
 class Site:

@@ -14,7 +14,7 @@ from tiny_model import write_model
 from web_apps import Site
 
 GUIDE = (Path(__file__).resolve().parents[3] / "docs/guides/model-servers.md").read_text()
-CHAT = Path(__file__).resolve().parents[3] / "docs/examples/chat"
+CHAT = Path(__file__).resolve().parents[3] / "docs/examples/chat/app.py"
 STARTS = int(os.environ.get("SKEP_STARTS", "3"))
 INSTALL_SECONDS = 600
 APP = "def app(environ, start):\n    start('200 OK', [])\n    return [b'good']\n"
@@ -84,7 +84,7 @@ class ModelServers(ClusterCase):
 
     def test_the_chat_example_streams_also_without_a_scheduler(self) -> None:
         self.deploy_llama("scaling: {min: 1, max: 1, concurrency: 1}\n")
-        self.cluster.skep("deploy", CHAT, timeout=INSTALL_SECONDS)
+        self.cluster.skep("deploy", shutil.copy(CHAT, self.cluster.folder), timeout=INSTALL_SECONDS)
         self.addCleanup(self.cluster.skep, "function", "delete", "chat", "--yes")
         chat, login = Site(self.cluster, "chat"), {"Authorization": f"Bearer {self.token}"}
         wait_for(lambda: chat.request("GET", "/?tokens=8", **login).body == b"a" * 8, "the app answers")

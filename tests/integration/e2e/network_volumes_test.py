@@ -12,7 +12,7 @@ from shared_volumes_test import SharedCase
 from volumes_test import MNT_DETACH, libc
 
 UNPACKED = "/var/cache/skep-moosefs"
-TRAINING = pathlib.Path(__file__).resolve().parents[3] / "docs/examples/training"
+TRAINING = pathlib.Path(__file__).resolve().parents[3] / "docs/examples/training/train.py"
 QUIET = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
 # MooseFS refuses a master on 127.0.0.0/8. The address is added to the test's own loopback.
 ADDRESS = "192.0.2.1"
@@ -95,9 +95,9 @@ class Files(MooseCase):
 
     def test_the_training_example_resumes_on_another_node(self):
         self.cluster.skep("deploy", TRAINING, "--no-trial")
-        invocation = self.cluster.skep("spawn", "train", "--data", '{"name": "line", "steps": 100}').stdout.decode().split()[0]
+        invocation = self.cluster.skep("spawn", "train-line", "--data", '{"name": "line", "steps": 100}').stdout.decode().split()[0]
         wait_for(lambda: any(json.loads(path.read_text())["step"] >= 5 for path in self.root.glob("default.*/runs/line.json")), "a checkpoint")
-        (instance,) = self.cluster.ps("train")
+        (instance,) = self.cluster.ps("train-line")
         cell = self.cluster.cell_pid(instance["node"], instance["instance"])
         self.cluster.kill(instance["node"])
         os.kill(cell, signal.SIGKILL)

@@ -1,4 +1,0 @@
-channels: [conda-forge]
-dependencies:
-  - python=3.12
-  - scikit-learn
