@@ -493,6 +493,10 @@ class Locks(Case):
         self.assertEqual(self.deploy("--locked"), ["pip-old.lock"])
         self.assertEqual(self.deploy(), [])
 
+    def test_a_lock_file_for_arm64_stays_as_long_as_its_input(self):
+        self.write({"program.skep-locks/pip-old.arm64.lock": "", "program.skep-locks/pip-new.arm64.lock": ""})
+        self.assertEqual(self.deploy(), ["pip-new.arm64.lock"])
+
     def test_the_lock_file_of_an_image_stays_whatever_its_name(self):
         self.write({"program.skep-locks/image.conda-forge_base.lock": ""})
         self.assertEqual(self.deploy(), ["image.conda-forge_base.lock"])
