@@ -289,6 +289,9 @@ static _Noreturn void child(struct ends *e, int channel_fd, int image_fd, const 
 
 static uint32_t host_threads_max(const struct cell_spec *spec)
 {
+    if (strcmp(spec->platform, "ptrace") != 0) {
+        return spec->pids_max + SANDBOX_PROCESSES;
+    }
     uint32_t threads = spec->pids_max * SANDBOX_THREADS_PER_PROCESS;
     if (threads > SANDBOX_THREADS_MAX) {
         threads = spec->pids_max > SANDBOX_THREADS_MAX ? spec->pids_max : SANDBOX_THREADS_MAX;
