@@ -11,7 +11,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { READ_BYTES = 64 << 10 }; /* all that a pipe holds */
+enum { READ_BYTES = 1 << 20 }; /* all that a pipe holds: 16 pages of at most 64 KiB */
 
 void hook_take(struct hook *h, const char *name, const char *prefix)
 {
