@@ -3,6 +3,7 @@
 #include "agent/probe/program_arm32.h"
 
 #include <errno.h>
+#include <signal.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -22,8 +23,8 @@ void check_calls_32(struct check *c)
         _exit(errno == ENOEXEC ? EXIT_NO_32_BIT_MODE : EXIT_NOT_STARTED);
     }
     const bool has_ended = pid > 0 && waitpid(pid, &status, 0) == pid;
-    if (has_ended && WIFSIGNALED(status)) {
-        check_held(c, "a 32-bit program is killed by signal %d", WTERMSIG(status));
+    if (has_ended && WIFSIGNALED(status) && WTERMSIG(status) == SIGSYS) {
+        check_held(c, "the filter kills a 32-bit program");
     } else if (has_ended && WEXITSTATUS(status) == PROGRAM_ARM32_EXIT) {
         check_breached(c, "calls of the 32-bit Arm table work");
     } else if (has_ended && WEXITSTATUS(status) == EXIT_NO_32_BIT_MODE) {
