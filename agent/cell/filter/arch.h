@@ -3,6 +3,8 @@
  *     ARCH_AUDIT              the architecture's number in a seccomp filter
  *     ARCH_SYSCALL_ROWS       its own rows of syscall_table.c
  *     ARCH_LEGACY_MAPS_AT     where new maps begin under ADDR_COMPAT_LAYOUT (restored_memory.h)
+ *     ARCH_LOW_MAPS_AT        the same with the smallest address space that snapshots support
+ *     ARCH_ADDRESS_BITS       the bits of a pointer that madvise and mremap take as its address
  *     ARCH_LOADER_DIRECTORY   where programs expect glibc's dynamic loader
  *     ARCH_RESTARTS_CALLS     whether the sentry can repeat a call that a signal has interrupted
  *

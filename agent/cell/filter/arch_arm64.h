@@ -6,8 +6,9 @@
 #include <stdint.h>
 
 #define ARCH_AUDIT AUDIT_ARCH_AARCH64
-/* A quarter of 48 bits. With 47 bits, new maps lie lower, and the sentry inspects them too. */
-#define ARCH_LEGACY_MAPS_AT UINT64_C(0x400000000000)
+#define ARCH_LEGACY_MAPS_AT UINT64_C(0x400000000000) /* a quarter of 48 bits */
+#define ARCH_LOW_MAPS_AT UINT64_C(0x200000000000)    /* a quarter of 47 bits */
+#define ARCH_ADDRESS_BITS (UINT64_MAX >> 8)          /* The top byte is a tag. */
 #define ARCH_LOADER_DIRECTORY "/lib"
 /* A call's result replaces its first argument, so a signal's frame cannot repeat the call. */
 #define ARCH_RESTARTS_CALLS 0

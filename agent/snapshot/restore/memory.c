@@ -77,8 +77,7 @@ static void fill(const struct restore *r, const struct snapshot_map *m)
 /* Memory that had no file and may not be a map of one. */
 static bool is_plain(const struct restore *r, const struct snapshot_map *m)
 {
-    bool is_new = (m->end & RESTORED_NEW_BITS) == RESTORED_NEW_VALUE ||
-                  (m->start & RESTORED_NEW_BITS) == RESTORED_NEW_VALUE;
+    bool is_new = restored_memory_is_new(m->end) || restored_memory_is_new(m->start);
     return (m->flags & SNAPSHOT_MAP_ANONYMOUS) != 0 &&
            (is_new || (r->header->flags & SNAPSHOT_EAGER) != 0);
 }

@@ -156,7 +156,9 @@ static void say_result(int result)
 
 static void give_back(uint8_t *at)
 {
+    const uintptr_t tagged = (uintptr_t)(at + BYTES - PAGE) | processor_tag;
     say_result(madvise(at + PAGE, BYTES / 2, MADV_DONTNEED));
+    say_result(madvise((void *)tagged, PAGE, MADV_DONTNEED));
     say_bytes(at, BYTES);
     say_result(mprotect(at, PAGE, PROT_NONE));
     say_result(madvise(at, PAGE, MADV_DONTNEED));

@@ -315,8 +315,7 @@ static void new_memory_lies_apart(void **state)
     (void)state;
     const uint64_t end = address_space_end(getauxval(AT_RANDOM));
     const uint64_t middle = end / 2;
-    /* The filter's range is that of the architecture's largest address space. */
-    const uint64_t lowest = RESTORED_NEW_VALUE / (SNAPSHOT_USER_END / end);
+    const uint64_t lowest = end < SNAPSHOT_USER_END ? RESTORED_NEW_VALUE_LOW : RESTORED_NEW_VALUE;
     struct world_image image;
     char answer[PLACE_PACKET_BYTES];
     void *original = place_start_guest(&cells, "new");

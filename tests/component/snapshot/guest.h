@@ -23,6 +23,8 @@ void ping_answer(const char *question);
 
 /* processor_ARCHITECTURE.c. Each has an action "processor", which reports its special registers. */
 extern const struct action processor_actions[];
+/* Bits that a pointer may have beside its address. */
+extern const unsigned long processor_tag;
 /* Spins in a restartable sequence until it is aborted, and counts that. */
 struct rseq;
 void sequence_run(struct rseq *r, volatile unsigned long *aborts);

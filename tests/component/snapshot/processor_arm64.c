@@ -19,6 +19,8 @@
 
 enum { CHANNEL = 3, KEYS = 5, SAMPLES = 16, FRAMES = 16, ROUND_UP = 1 << 22 };
 
+const unsigned long processor_tag = 0x5aUL << 56;
+
 void sequence_run(struct rseq *r, volatile unsigned long *aborts)
 {
     __asm__ volatile(".pushsection __rseq_cs, \"aw\"\n"

@@ -4,6 +4,8 @@
 #include <sys/rseq.h>
 #include <xmmintrin.h>
 
+const unsigned long processor_tag = 0;
+
 void sequence_run(struct rseq *r, volatile unsigned long *aborts)
 {
     __asm__ volatile(".pushsection __rseq_cs, \"aw\"\n"

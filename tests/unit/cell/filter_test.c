@@ -455,6 +455,8 @@ static void new_memory_of_a_restored_process_needs_no_look(void **state)
                 {start, ALLOWED},
                 {last, ALLOWED},
                 {last + 1, TO_SENTRY},
+                {RESTORED_NEW_VALUE_LOW - 1, TO_SENTRY},
+                {RESTORED_NEW_VALUE_LOW, ALLOWED},
                 {start | UINT64_C(1) << 63, TO_SENTRY}};
     const struct filter *restored = filter_choose(false, true, false, false);
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
