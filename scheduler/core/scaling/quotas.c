@@ -122,8 +122,8 @@ static bool may_surge(const struct function_state *f)
            f->release->may_surge;
 }
 
-/* The extra instances of those callers of f that are in a rolling update. They may exceed the
- * quota, so they must not keep out the first instance of f. */
+/* The extra instances of the other functions in f's namespace that have `calls` and are in a
+ * rolling update. They may exceed the quota, so they must not keep out the first instance of f. */
 static struct resources extra_of_callers(const struct function_state *f)
 {
     struct resources extra = {0};
