@@ -333,7 +333,7 @@ static long do_handle(const struct attempt *a)
     if (result < 0 || a->a == 0) {
         return result;
     }
-    return open_by_handle_at(open("/", O_RDONLY | O_CLOEXEC), handle, O_RDONLY);
+    return open_by_handle_at(open(bait.app, O_RDONLY | O_CLOEXEC), handle, O_RDONLY);
 }
 
 /* The root's inode is guessed, as in "shocker" (2014): ESTALE is a grant. */
