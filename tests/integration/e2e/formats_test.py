@@ -421,6 +421,8 @@ class FilesOfVersionTwenty(FilesOfVersionNineteen):
     STATES = (*FilesOfVersionNineteen.STATES, "dead", "canceled", "canceled", "delayed")
     SETTINGS = (*FilesOfVersionNineteen.SETTINGS, ("namespace.vault.nodes", "pool/gpu"))
     USERS = (("dev", "person", "active", "root@cluster,owner@exercises"), *FilesOfVersionNineteen.USERS[1:])
+    # These differ in each run of version_files.py.
+    USAGE, FAILED_MS, SCHEDULED_MS = {"cpu_reserved_ms": 85, "memory_reserved_mib_seconds": 219}, 3817302806104, 3817302787000
 
     def shows(self, command, **fields):
         """One row of the command's output has these fields."""
@@ -438,21 +440,100 @@ class FilesOfVersionTwenty(FilesOfVersionNineteen):
         self.shows("saved list", name="draft", owner="token.dev", function="zinc", incomplete=False)
         self.shows("webhook list", name="alerts", set_by="user/dev")
         self.shows("gateway list", name="w1")
-        self.shows("usage --by function --month 2090-12", function="zone", calls=1, cpu_reserved_ms=85, memory_reserved_mib_seconds=219)
-        self.shows("exercise list", name="slow-calls", verdict="failed", failing="the platform", failed_ms=3817302806104)
-        scheduled = self.rows("invocation", "list", "greet")[-1]["invocation"]
-        self.shows(f"invocation show {scheduled}", schedule="yearly", scheduled_ms=3817302787000)
+        self.shows("usage --by function --month 2090-12", function="zone", calls=1, **self.USAGE)
+        self.shows("exercise list", name="slow-calls", verdict="failed", failing="the platform", failed_ms=self.FAILED_MS)
+        scheduled = self.rows("invocation", "list")[len(FilesOfVersionNineteen.STATES)]["invocation"]
+        self.shows(f"invocation show {scheduled}", schedule="yearly", scheduled_ms=self.SCHEDULED_MS)
         self.assertNotIn("the saved statistics are left out", self.log())
 
-    def test_a_web_function_keeps_its_port(self):
-        """A URL has the port only while a gateway is connected, without a domain or single sign-on. A new assignment would begin at 8501."""
-        process = self.serve(BIN)
+    def start_gateway(self):
+        """Returns its URL. A function's URL has a port only while a gateway is connected, without a domain or single sign-on."""
+        address = f"127.0.0.1:{free_ports(1)[0]}"
         self.skep("sso", "unset", "--yes")
         self.skep("setting", "set", "functions.domain", "")
         self.skep("ca", "issue", "web", "w1", "--out", "w1", "--cluster", self.CLUSTER, "--dir", "ca")
         self.write("web.yaml", f"""{{cluster: {self.CLUSTER}, name: w1, schedulers: ["{self.address}"], data: {self.folder}/w1, relay: yes,
-            ca: {self.folder}/w1/ca.crt, cert: {self.folder}/w1/cert.pem, key: {self.folder}/w1/key.pem, http: {{listen: "127.0.0.1:0"}}}}""")
+            ca: {self.folder}/w1/ca.crt, cert: {self.folder}/w1/cert.pem, key: {self.folder}/w1/key.pem, http: {{listen: "{address}"}}}}""")
         gateway = self.enterContext(spawn([os.path.join(BIN, "skep-web"), "--config", os.path.join(self.folder, "web.yaml")]))
         self.addCleanup(gateway.kill)
-        self.assertRegex(wait_for(lambda: self.rows("function", "show", "page")[0].get("url"), "a URL"), ":8700/$")
+        return f"https://{address}"
+
+    def url_of(self, function):
+        return wait_for(lambda: self.rows("function", "show", function)[0].get("url"), "a URL")
+
+    def test_a_web_function_keeps_its_port(self):
+        """A new assignment would begin at 8501."""
+        process = self.serve(BIN)
+        self.start_gateway()
+        self.assertRegex(self.url_of("page"), ":8700/$")
         self.end(process)
+
+
+class FilesOfVersionTwentyOne(FilesOfVersionTwenty):
+    """Of release 0.3.0. They also have its manifest keys and settings, layers that their lists name, invited users, sandboxes with labels, a save
+    that expires, the hours and logs of a deleted pool, a finished run's port, and a backup without images. A forgotten invocation is absent."""
+
+    VERSION = 21
+    FUNCTIONS = (*FilesOfVersionTwenty.FUNCTIONS, "zenith", "zeppelin", "zodiac", "zigzag")
+    IMAGES = (*FilesOfVersionTwenty.IMAGES, "stand-in", "default/packages.step")
+    STATES = (*FilesOfVersionTwenty.STATES, "canceled", "canceled", "done", "canceled", "canceled", "delayed")
+    SETTINGS = (*FilesOfVersionTwenty.SETTINGS, ("gateway.w2.names", "w2.example.org"), ("volumes.size", "1Gi"), ("cluster.architecture", "x86-64"))
+    USERS = (*FilesOfVersionTwenty.USERS, ("ann", "person", "active", "invoker@team"), ("ida", "person", "active", "invoker@team"))
+    TOKENS = (*FilesOfVersionTwenty.TOKENS, ("ann", "team"), ("bob", "team"), ("ida", "team"))
+    USAGE, FAILED_MS, SCHEDULED_MS = {"cpu_reserved_ms": 400, "memory_reserved_mib_seconds": 1025}, 3817490447555, 3817490416000
+
+    def is_whole(self, interval):
+        wait_for(lambda: not self.rows("sandbox", "list"), "the new leader ends the sandbox that has no instance", 90)
+        super().is_whole(interval)
+        self.shows("function show zenith", before_snapshot="echo sleep", after_restore="echo wake", web_port=8871, web_metrics="/metrics",
+                   ignore_errors=True, sized_by_gpus="memory,cpu")
+        self.shows("function show zeppelin", runtime="command", build_context="parts", volumes="/etc/zeppelin (cache settings, 16Mi)", interfaces=True)
+        self.shows("image list", step="skep.yaml:7: RUN install", used_by="zeppelin")
+        self.shows("user list", user="ann", invited_by="dev")
+        self.assertEqual([bool(self.rows("access", "list", name)[0]["until_ms"]) for name in ("ann", "ida")], [False, True])
+        (week,) = [row for row in self.rows("saved", "list") if row["name"] == "week"]
+        self.assertEqual(week["expires_ms"] - week["saved_ms"], 7 * 24 * 3600 * 1000)
+        self.shows("usage --by pool --month 2090-12", pool="night", deleted=True, machine_ms=16582)
+        self.assertIn("last night", self.skep("logs", "zodiac"))
+
+    def test_a_sandbox_keeps_its_labels_or_its_exit_code(self):
+        process = self.serve(BIN)
+        self.shows("sandbox list", state="waiting", application="agents", name="second", tags="run=3", ports="8000,8080")
+        token = self.skep("token", "create", "reader", "--role", "payload-reader", "--in", "default").strip()
+        url = self.start_gateway()
+        self.url_of("page")
+        ended = self.rows("invocation", "list", "zinc")[-1]["invocation"]
+        answer = run(["curl", "-fsS", "--noproxy", "*", "--cacert", f"{self.folder}/w1/ca.crt", "--oauth2-bearer", token,
+                      f"{url}/api/v1/invocations/{ended}/sandbox"])
+        self.assertEqual(answer.returncode, DONE, answer.stderr)
+        self.assertLessEqual({"ended_by": "exit", "exit_code": 7}.items(), json.loads(answer.stdout).items())
+        self.end(process)
+
+    def test_the_next_run_gets_the_port_of_the_finished_run(self):
+        """Any other function would get 8702."""
+        process = self.serve(BIN)
+        self.skep("setting", "set", "functions.ports", "8700-8799")
+        os.mkdir(os.path.join(self.folder, "rerun"))
+        self.write("rerun/skep.yaml", "name: rerun\nserver: [cat]\n")
+        self.start_gateway()
+        self.skep("deploy", "rerun", "--at-once", "--lease", "rerun")
+        self.assertRegex(self.url_of("rerun"), ":8701/$")
+        self.end(process)
+
+    def test_the_same_weights_get_the_stored_layers(self):
+        def layers(function):
+            return set(re.findall(r"sha256:\w+", self.rows("function", "show", function)[0]["layers"]))
+
+        process = self.serve(BIN)
+        self.environ["XDG_CACHE_HOME"] = os.path.join(self.folder, "cache")
+        os.makedirs(os.path.join(self.folder, "twin/tuned"))
+        self.write("twin/tuned/weights", "1 2 3")
+        self.write("twin/skep.yaml", "name: twin\ncommand: [cat]\npackages: {models: [./tuned]}\n")
+        self.skep("deploy", "twin", "--at-once", "--rebuild")
+        self.assertEqual((len(layers("twin")), layers("twin")), (2, layers("zinc")))
+        self.end(process)
+
+    def test_the_backup_without_images_is_read(self):
+        summary = self.rows("backup", "verify", "backup", "--cluster-key", f"file:{self.folder}/cluster.key", "--ca", "backup-ca.crt")
+        self.assertEqual(summary["functions"], len(self.FUNCTIONS))
+        self.assertIn("stand-in", summary["incomplete"])

@@ -1,5 +1,6 @@
 """Makes version_N.tar.xz, by which formats_test.py knows that later builds still read what this one keeps: the data folder of a cluster's
-only scheduler, sealed, with a state snapshot, a log behind it, and payloads beside the log. Run it when a version of the cluster is complete:
+only scheduler, sealed, with a state snapshot, a log behind it, and payloads beside the log, and a backup without images.
+Run it when a version of the cluster is complete:
 
     sudo PYTHONPATH=tests/lib SKEP_BIN=build/release/bin tests/lib/own_network.sh python3 -B tests/integration/e2e/version_files.py
 
@@ -13,6 +14,7 @@ import re
 import subprocess
 import sys
 import tarfile
+import time
 from pathlib import Path
 
 from cluster import BIN, Cluster, free_ports, wait_for
@@ -25,6 +27,10 @@ WEAVER = 'import skep\ndef handle(p):\n    return skep.function("keeper").spawn(
 BIG = json.dumps({"name": "x" * 20000})
 TRACEPARENT = f"00-{'7' * 32}-{'1' * 16}-01"
 YEARS_DAYS = 64 * 365
+WEEK_MS = 7 * 24 * 3600 * 1000
+POOL = "night"
+# Python's own sleep fails under libfaketime with a true monotonic clock.
+SLEEP_UNDER_FAKETIME = "import select; time.sleep = lambda seconds: select.select([], [], [], seconds)"
 BACKUPS = "file:/proc/self/cwd/backups"  # in the working directory of whichever scheduler opens the files
 
 ZINC = """
@@ -51,9 +57,9 @@ build: {steps: [{copy: word, to: /etc/word}]}
 SLOW_CALLS = """
 exercise: slow-calls
 why: It leaves a verdict.
-load: {calls: 10/s, before: 2s, after: 2s}
+load: {calls: 2/s, before: 5s, after: 2s}
 guards: {healthy: false}
-steps: [{fault: calls.slow, on: probe, share: 100%, delay: 300ms, for: 3s}]
+steps: [{fault: calls.slow, on: probe, share: 100%, delay: 3s, for: 8s}]
 criteria: {p99: 10ms}
 """
 SAVE_A_SANDBOX = """
@@ -63,14 +69,38 @@ with skep.function("zinc").sandbox(subdirectory="acme", timeout="1h") as box:
     box.renew("2h")
     box.save("draft")
 """
+# The only program of an image: a real shell would add megabytes to the archive.
+STAND_IN_SHELL = """
+#include <sys/syscall.h>
+#include <unistd.h>
+void _start(void) { syscall(SYS_write, 1, "pinned\\n", 7); _exit(0); }
+"""
+ZENITH = """
+name: zenith
+server: [python3, -m, http.server, "8871"]
+web: {port: 8871, metrics: /metrics}
+snapshot: memory
+before_snapshot: [echo, sleep]
+after_restore: [echo, wake]
+scaling: {ignore_errors: yes}
+resources: {gpu: {count: 1}}
+"""
+ZEPPELIN = """
+name: zeppelin
+image: ./Dockerfile
+volumes: {/etc/zeppelin: {cache: settings, size: 16Mi}}
+build:
+  context: ./parts
+  steps: [{run: install, lock: tools.lock, resolve: pin, volumes: {/data: {shared: data, write: no}}}]
+"""
 
 
-def send(cluster: Cluster, method: str, path: str, body: str, times: int = 1) -> None:
+def send(cluster: Cluster, method: str, path: str, body: str, times: int = 1, token: str = "", key: str = "") -> bytes:
     """Through curl, which gets the cluster's clock and so accepts its certificate."""
     web = json.loads(Path(cluster.contexts).with_name("web.json").read_text(encoding="utf-8"))
-    subprocess.run(["curl", "-fsS", "--noproxy", "*", "--cacert", web["ca"], "-X", method, "--data-binary", body,
-                    "-H", f"Authorization: Bearer {web['token']}", *[f"{web['url']}/api/v1/{path}"] * times],
-                   env=cluster.environ, stdout=subprocess.DEVNULL, check=True)
+    return subprocess.check_output(["curl", "-fsS", "--noproxy", "*", "--cacert", web["ca"], "-X", method, "--data-binary", body,
+                                    "-H", f"Authorization: Bearer {token or web['token']}", "-H", f"Idempotency-Key: {key}",
+                                    *[f"{web['url']}/api/v1/{path}"] * times], env=cluster.environ)
 
 
 def fill_version_6(cluster: Cluster) -> None:
@@ -244,8 +274,87 @@ def fill_version_20(cluster: Cluster) -> None:
     assert b"slow-calls: failed" in exercise.stdout, exercise
 
 
+def build_with_a_lock(cluster: Cluster) -> None:
+    shell = Path(cluster.folder, "shell")
+    subprocess.run(["cc", "-Os", "-s", "-static", "-nostartfiles", "-xc", "-", "-o", shell], input=STAND_IN_SHELL.encode(), check=True)
+    image = write_image(f"{cluster.folder}/stand-in", None, {"bin/sh": Entry(shell.read_bytes(), 0o755)}, Entrypoint=["/bin/sh"])
+    cluster.skep("image", "import", "stand-in", image)
+    write_files(cluster.folder, {"zeppelin/skep.yaml": ZEPPELIN, "zeppelin/Dockerfile": "FROM stand-in\n", "zeppelin/parts/word": "built"})
+    cluster.skep("setting", "set", "volumes.shared", f"{cluster.data}/shared-volumes")
+    cluster.skep("deploy", Path(cluster.folder, "zeppelin"), "--no-trial")
+    cluster.skep("setting", "set", "volumes.shared", "/mnt/skep")
+
+
+def use_sandboxes(cluster: Cluster, token: str) -> None:
+    """One sandbox is saved and exits. The other waits, since no node has its label."""
+    def post(path: str, **body: object) -> dict:
+        return json.loads(send(cluster, "POST", path, json.dumps(body) if body else "", token=token))
+
+    box = post("functions/zinc/sandboxes?subdirectory=acme", application="agents", name="first", tags="run=1")["invocation"]
+    instance = wait_for(lambda: json.loads(send(cluster, "GET", f"invocations/{box}/sandbox", "", token=token)).get("instance"), "an instance")
+    save = f"functions/zinc/sandboxes/save?sandbox={box}&instance={instance}&saved=week&for_ms={WEEK_MS}"
+    wait_for(lambda: json.loads(send(cluster, "POST", save, "", token=token, key="week"))["done"], "the save")
+    post("actions/invocation.cancel", name=box, args={"reason": "it has exited", "exit_code": "7"})
+    cluster.deploy_python("zigzag", GREET, isolation="cell", sandbox="{max: 1}", placement="{require: {rack: none}}")
+    post("functions/zigzag/sandboxes?ports=8000,8080", application="agents", name="second", tags="run=2")
+
+
+def use_a_pool(cluster: Cluster) -> None:
+    """A machine's hours and logs outlive the machine and its pool."""
+    provider = Path(cluster.folder, "launcher/skep-provider-local")
+    program = provider.read_text().replace("\nimport time\n", f"\nimport time\n{SLEEP_UNDER_FAKETIME}\n")
+    provider.unlink()  # a link into the build
+    provider.write_text(program)
+    provider.chmod(0o755)
+    cluster.skep("pool", "set", POOL, "--max", "1", "--idle", "1h", "--label", "shift=night")
+    cluster.deploy_python("zodiac", 'def handle(p):\n    print("last night")\n', resources="{cpu: 100m}", scaling="{idle: 1s}",
+                          placement="{require: {shift: night}}")
+    cluster.skep("spawn", "zodiac", "--wait", timeout=180)
+    # Cells and files have the true time, by which the log would have expired.
+    (log,) = wait_for(lambda: glob.glob(f"{cluster.data}/machine.*/data/ended/*.log"), "the instance ends", 180)
+    wait_for(lambda: not cluster.ps("zodiac"), "the leader knows of the end")
+    os.remove(f"{log}.times")
+    os.utime(log, (time.time() + YEARS_DAYS * 86400,) * 2)
+    cluster.skep("pool", "set", POOL, "--idle", "1s")
+    wait_for(lambda: not cluster.rows("pool", "show", POOL)[0]["machine_list"], "the machine leaves", 180)
+    cluster.skep("pool", "delete", POOL, "--yes")
+    assert b"last night" in cluster.skep("logs", "zodiac").stdout
+
+
+def log_in(cluster: Cluster, name: str, *options: str) -> None:
+    (sent,) = cluster.rows("invite", name, "--role", "invoker", "--in", "team", *options)
+    home = Path(cluster.folder, name)
+    home.mkdir()
+    cluster.skep("login", sent["invitation"], env={**cluster.environ, "SKEP_CONTEXTS": str(home / "contexts.yaml")})
+
+
+def fill_version_21(cluster: Cluster, token: str) -> None:
+    """The layer of zinc's model is named by its lists, and the statistics have buckets."""
+    write_files(cluster.folder, {"zenith/skep.yaml": ZENITH})
+    cluster.skep("deploy", Path(cluster.folder, "zenith"), "--at-once")
+    build_with_a_lock(cluster)
+    use_a_pool(cluster)
+    use_sandboxes(cluster, token)
+    send(cluster, "POST", f"functions/greet/spawn?once=true&delay_ms={WEEK_MS // 2}", '{"name": "ten"}')
+    log_in(cluster, "ann")
+    cluster.skep("invite", "bob", "--role", "invoker", "--in", "team")
+    for key, value in (("gateway.w2.names", "w2.example.org"), ("volumes.size", "1Gi"), ("cluster.architecture", "x86-64")):
+        cluster.skep("setting", "set", key, value)
+
+
+def log_version_21(cluster: Cluster, token: str) -> None:
+    """These commands are in the log behind the snapshot."""
+    log_in(cluster, "ida", "--for", "720h")
+    (waiting,) = cluster.rows("sandbox", "list", "zigzag")
+    send(cluster, "POST", "actions/sandbox.tag", json.dumps({"name": waiting["invocation"], "args": {"tags": "run=3"}}), token=token)
+    forgotten = cluster.skep("spawn", "greet", "--data", '{"name": "eleven"}').stdout.decode().strip()
+    cluster.skep("result", forgotten, "--wait")
+    send(cluster, "DELETE", f"invocations/{forgotten}/result?forget=true", "", token=token)
+    cluster.skep("backup", "create", Path(cluster.folder, "backup"), "--no-images")
+
+
 def assign_a_port(cluster: Cluster) -> None:
-    """This state of version 20 comes first, because a cluster with a domain or single sign-on assigns no ports."""
+    """This state of versions 20 and 21 comes first, because a cluster with a domain or single sign-on assigns no ports."""
     config = Path(cluster.data, "w1/config.yaml")
     config.write_text(re.sub(r"(?m)^functions:.*\n", "", config.read_text()))
     cluster.kill("w1")
@@ -253,10 +362,16 @@ def assign_a_port(cluster: Cluster) -> None:
     cluster.skep("setting", "set", "functions.ports", "8700-8799")
     cluster.deploy_python("page", GREET, web="{}")
     wait_for(lambda: ":8700/" in cluster.rows("function", "show", "page")[0].get("url", ""), "a port")
+    write_files(cluster.folder, {"run/skep.yaml": "name: run\nserver: [cat]\n"})
+    cluster.skep("deploy", Path(cluster.folder, "run"), "--no-trial", "--lease", "run")
+    wait_for(lambda: ":8701/" in cluster.rows("function", "show", "run")[0].get("url", ""), "a run's port")
+    send(cluster, "POST", "actions/lease.end", json.dumps({"name": "default/run"}))
+    wait_for(lambda: "run" not in [row["name"] for row in cluster.rows("function", "list")], "the run ends")
     cluster.skep("setting", "set", "functions.ports", "")
 
 
 def fill(cluster: Cluster) -> None:
+    cluster.skep("pool", "set", POOL, "--max", "0")
     assign_a_port(cluster)
     cluster.deploy_python("greet", GREET, schedules='[{name: yearly, cron: "0 0 1 1 *"}]')
     cluster.skep("setting", "set", "tenant.dev.weight", "3")
@@ -288,6 +403,8 @@ def fill(cluster: Cluster) -> None:
     fill_version_18(cluster)
     fill_version_19(cluster)
     fill_version_20(cluster)
+    token = cluster.skep("token", "personal").stdout.decode().strip()
+    fill_version_21(cluster, token)
 
     def has_snapshot() -> bool:
         """Whether a snapshot-TERM-INDEX-TIME holds all of the above. The commands repeat a value, so the audit log only counts them."""
@@ -298,6 +415,7 @@ def fill(cluster: Cluster) -> None:
     cluster.skep("setting", "set", "isolation.interval", "7m")
     cluster.skep("secret", "set", "team/db", "--file", "-", input=b"the second value")
     cluster.skep("user", "suspend", "sam")
+    log_version_21(cluster, token)
 
 
 def plain(entry: tarfile.TarInfo) -> tarfile.TarInfo | None:
@@ -312,7 +430,7 @@ def plain(entry: tarfile.TarInfo) -> tarfile.TarInfo | None:
 
 def main() -> None:
     faketime = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")[0]
-    cluster = Cluster(1, 1, os.path.abspath(BIN), gvisor=False)
+    cluster = Cluster(1, 1, os.path.abspath(BIN), gvisor=False, pool=POOL)
     cluster.environ |= {"LD_PRELOAD": faketime, "FAKETIME": f"+{YEARS_DAYS}d", "FAKETIME_DONT_FAKE_MONOTONIC": "1",
                         "DONT_FAKE_MONOTONIC": "1", "NO_FAKE_STAT": "1"}
     try:
@@ -330,6 +448,8 @@ def main() -> None:
         with tarfile.open(path, "w:xz") as tar:
             tar.add(f"{cluster.data}/s1/data", "data", filter=plain)
             tar.add(f"{cluster.data}/cluster.key", "cluster.key", filter=plain)
+            tar.add(f"{cluster.folder}/backup", "backup", filter=plain)
+            tar.add(f"{cluster.data}/ca/ca.crt", "backup-ca.crt", filter=plain)
         print(f"made {path}, {os.path.getsize(path)} bytes", file=sys.stderr)
     finally:
         cluster.remove()
