@@ -18,6 +18,7 @@ import previous_release
 from cluster import BIN, DONE, STABLE_ELECTION_TIMEOUT, Cluster, run, wait_for
 from colleagues import Colleague
 from contents import NODES, WAIT_SECONDS, Contents, check_new_weights, on, write_built, write_cart
+from new_features import NewFeatures
 from old_clients import OldClients
 from traffic import Traffic
 from web_apps import Site
@@ -45,6 +46,7 @@ class FromThePreviousRelease(unittest.TestCase):
             self.cluster.configure_raft(name, "snapshot_entries: 1024")
         self.contents = Contents(self.cluster)
         self.clients = OldClients(self.cluster, self.contents.tokens)
+        self.new_features = NewFeatures(self.cluster, self.new_skep)
         self.colleagues = []  # who have logged in
         self.admit(Colleague(self.cluster, "kim"))
         ann = Colleague(self.cluster, "ann")
@@ -62,6 +64,8 @@ class FromThePreviousRelease(unittest.TestCase):
             self.suspend_and_resume(ann)
             self.make_a_user(ann)
             self.check("all daemons are new")
+            self.new_features.check_sandboxes()
+            self.new_features.check_server()
         self.assertEqual(self.traffic.failures, [])
         print(f"answered: {dict(self.traffic.answered)}\n"
               f"failed during restarts: {dict(self.traffic.excused)}", file=sys.stderr)
@@ -107,9 +111,12 @@ class FromThePreviousRelease(unittest.TestCase):
 
     def finalize(self):
         self.assertEqual(self.version(), cluster_version_of(previous_release.SOURCE))
+        self.new_features.check_server_is_refused()
         self.new_skep("cluster", "finalize")
         self.assertEqual(self.version(), cluster_version_of(previous_release.ROOT))
         self.check("finalized, with an old agent")
+        self.new_features.check_sandboxes()
+        self.new_features.check_server()
         self.cause_raft_snapshots()
         successor = self.cluster.followers()[0]
         self.replace_scheduler(successor, NEW)
@@ -177,6 +184,7 @@ class FromThePreviousRelease(unittest.TestCase):
                 self.contents.check_built(f"{name}-built", word)
         for kind, skep in deployers.items():
             check_new_weights(self.cluster, skep, f"shop/weights-{kind}")
+        self.new_features.check_application(phase)
         self.contents.wait_for_the_end_of_builds()
         self.traffic.check()
         self.assertEqual(self.cluster.broken(), [])
