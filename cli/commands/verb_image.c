@@ -11,6 +11,7 @@
 #include <inttypes.h>
 #include <jansson.h>
 #include <string.h>
+#include <sys/stat.h>
 
 static void report(const struct image_upload *im)
 {
@@ -42,9 +43,6 @@ static int send_image(struct image_upload *im)
 {
     struct errmsg msg;
     int code = CLI_DONE;
-    if (!cli_leader_find(im->client, CLIENT_REQUEST_MS, &code)) {
-        return code;
-    }
     if (im->space[0] != '\0' && client_leader_reads(im->client) < LAYERS_VERSION) {
         return cli_fail(status_fail(&msg, STATUS_UNSUPPORTED,
                                     "an image of a namespace needs cluster version %d: upgrade "
@@ -85,31 +83,71 @@ static int source_fail(struct status s, const struct errmsg *msg)
     return code == CLI_DENIED ? CLI_FAILED : code;
 }
 
-/* A download needs the cluster first, to check for space. */
-static int import_run(struct image_upload *im, struct image_built *image)
+/* On failure it has printed the reason and set *code. */
+static bool leader_connect(struct image_upload *im, int *code)
 {
-    const char *source = im->cli->args[1];
+    im->client = cli_connect(im->cli, code);
+    return im->client != NULL && cli_leader_find(im->client, CLIENT_REQUEST_MS, code);
+}
+
+/* A download needs the cluster first, to check for space. */
+static int registry_import(struct image_upload *im, const char *source, struct image_built *image)
+{
     struct errmsg msg = {.text = ""};
     int code = CLI_DONE;
-    struct status s;
-    if (registry_reference_is(source)) {
-        im->client = cli_connect(im->cli, &code);
-        if (im->client == NULL) {
-            return code;
-        }
-        im->architecture = target_architecture_ask(im->client);
-        s = registry_image_build(source, im, image, &msg);
-    } else {
-        im->architecture = target_architecture_try(im->cli);
-        s = image_build(source, IMAGE_IMPORTED, im->architecture, image, &msg);
+    if (!leader_connect(im, &code)) {
+        return code;
     }
-    if (!status_is_ok(s)) {
+    im->architecture = target_architecture_ask(im->client);
+    const struct status s = registry_image_build(source, im, image, &msg);
+    return status_is_ok(s) ? send_image(im) : source_fail(s, &msg);
+}
+
+/* Replaces the result of a build for the wrong architecture. */
+static struct status file_rebuild(const char *source, const struct architecture *cluster,
+                                  struct image_built *image, struct errmsg *msg)
+{
+    image_built_close(image);
+    struct stat st;
+    if (stat(source, &st) == 0 && S_ISFIFO(st.st_mode)) {
+        return status_fail(msg, STATUS_UNAVAILABLE,
+                           "the pipe was read for %s before the cluster answered that it is %s; "
+                           "run the import again",
+                           architecture_own()->name, cluster->name);
+    }
+    return image_build(source, IMAGE_IMPORTED, cluster, image, msg);
+}
+
+/* Bad input is reported without a cluster. So if the cluster does not answer at once, the build
+ * assumes this machine's architecture, and the cluster is asked again afterwards. */
+static int file_import(struct image_upload *im, const char *source, struct image_built *image)
+{
+    struct errmsg msg = {.text = ""};
+    int code = CLI_DONE;
+    const struct architecture *answer = target_architecture_try(im->cli);
+    const bool is_assumed = answer == NULL;
+    im->architecture = is_assumed ? architecture_own() : answer;
+    struct status s = image_build(source, IMAGE_IMPORTED, im->architecture, image, &msg);
+    const bool may_fit_cluster = is_assumed && s.code == STATUS_UNSUPPORTED;
+    if (!status_is_ok(s) && !may_fit_cluster) {
         return source_fail(s, &msg);
     }
-    if (im->client == NULL) {
-        im->client = cli_connect(im->cli, &code);
+    if (!leader_connect(im, &code)) {
+        if (status_is_ok(s)) {
+            return code;
+        }
+        (void)fprintf(stderr, "without an answer, the import assumed that the cluster is %s\n",
+                      im->architecture->name);
+        return source_fail(s, &msg);
     }
-    return im->client != NULL ? send_image(im) : code;
+    if (is_assumed) {
+        answer = target_architecture_ask(im->client);
+    }
+    if (answer != im->architecture) {
+        im->architecture = answer;
+        s = file_rebuild(source, answer, image, &msg);
+    }
+    return status_is_ok(s) ? send_image(im) : source_fail(s, &msg);
 }
 
 int verb_image_import(struct cli *cli)
@@ -123,7 +161,9 @@ int verb_image_import(struct cli *cli)
     struct image_built image = {.fd = -1};
     struct image_upload im = {
         .cli = cli, .image = &image, .space = ref.space.text, .name = ref.name.text};
-    const int code = import_run(&im, &image);
+    const char *source = cli->args[1];
+    const int code = registry_reference_is(source) ? registry_import(&im, source, &image)
+                                                   : file_import(&im, source, &image);
     if (im.client != NULL) {
         client_close(im.client);
     }

@@ -19,17 +19,18 @@ static const struct architecture *ask_within(struct client *client, uint32_t tim
         found = cluster_architecture_named(record_value(r.rows, "architecture"));
     }
     arena_close(&a);
-    return found != NULL ? found : architecture_own();
+    return found;
 }
 
 const struct architecture *target_architecture_ask(struct client *client)
 {
-    return ask_within(client, CLIENT_REQUEST_MS);
+    const struct architecture *found = ask_within(client, CLIENT_REQUEST_MS);
+    return found != NULL ? found : architecture_own();
 }
 
 const struct architecture *target_architecture_try(struct cli *cli)
 {
-    const struct architecture *found = architecture_own();
+    const struct architecture *found = NULL;
     AUTO_CLOSE int errors = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0);
     AUTO_CLOSE int nothing = open("/dev/null", O_WRONLY | O_CLOEXEC);
     if (errors < 0 || dup2(nothing, STDERR_FILENO) < 0) {

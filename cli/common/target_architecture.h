@@ -12,7 +12,7 @@
 const struct architecture *target_architecture_ask(struct client *client);
 
 /* The same on a connection of its own, which prints nothing and waits only briefly. For a command
- * that reports bad input before an unreachable cluster. */
+ * that reports bad input before an unreachable cluster. NULL: there was no answer. */
 const struct architecture *target_architecture_try(struct cli *cli);
 
 #endif

@@ -5,10 +5,11 @@ import os
 import pathlib
 import platform
 import shutil
+import signal
 import subprocess
 import tempfile
 
-from cluster import DONE, FAILED, USAGE, ClusterCase, run, wait_for
+from cluster import COMMAND_SECONDS, DONE, FAILED, UNREACHABLE, USAGE, ClusterCase, run, spawn, wait_for
 from image_archives import Layout, config_of, write_archive
 from image_archives import platform as oci_platform
 from image_test import root_files, tar_of
@@ -19,7 +20,66 @@ OCI_NAMES = {"x86-64": "amd64", "arm64": "arm64"}
 AGENT_REFUSED = f"the agent is {OWN}, but the cluster is {OTHER}; use an {OTHER} machine"
 
 
-class OtherArchitecture(ClusterCase):
+class ArchitectureCase(ClusterCase):
+    def folder(self, files):
+        folder = pathlib.Path(tempfile.mkdtemp(dir=self.cluster.folder))
+        for name, text in files.items():
+            (folder / name).write_text(text)
+        return folder
+
+    def archive(self, *architectures):
+        """An OCI archive with an image for each architecture, whose variable FOR names it."""
+        oci, layers, path = Layout(), [tar_of({"etc/a": (b"a", 0o644)})], self.folder({}) / "image.tar"
+        entries = [oci.manifest(layers, config=config_of(layers, OCI_NAMES[name], Env=[f"FOR={name}"])) | oci_platform(OCI_NAMES[name])
+                   for name in architectures]
+        write_archive(path, oci.done([oci.index(entries)]))
+        return path
+
+
+class LateAnswer(ArchitectureCase):
+    SCHEDULERS, AGENTS = 1, 0
+
+    @classmethod
+    def prepare(cls):
+        cls.cluster.skep("setting", "set", "cluster.architecture", OTHER)
+
+    def late_import(self, name, source, **options):
+        """The scheduler is stopped until the import has made its work directory. Returns the exit code and the errors."""
+        temporary, scheduler = self.folder({}), self.cluster.pid("s1")
+        os.utime(temporary, (0, 0))
+        os.kill(scheduler, signal.SIGSTOP)
+        try:
+            process = spawn([os.path.join(self.cluster.programs, "skep"), "image", "import", name, source], stdout=subprocess.PIPE,
+                            stderr=subprocess.PIPE, env={**self.cluster.environ, "TMPDIR": str(temporary)}, **options)
+            self.addCleanup(lambda: (process.kill(), process.wait()))
+            wait_for(lambda: temporary.stat().st_mtime > 0, "the build begins")
+        finally:
+            os.kill(scheduler, signal.SIGCONT)
+        errors = process.communicate(timeout=COMMAND_SECONDS)[1].decode()
+        return process.returncode, errors
+
+    def test_a_file_is_built_again_for_the_cluster(self):
+        for name, architectures in ("both", (OWN, OTHER)), ("other", (OTHER,)):
+            with self.subTest(name):
+                code, errors = self.late_import(name, self.archive(*architectures))
+                self.assertEqual(code, DONE, errors)
+                self.assertIn(f"FOR={OTHER}", self.cluster.rows("image", "show", name)[0]["env"])
+
+    def test_a_pipe_is_not_read_twice(self):
+        with spawn(["cat", self.archive(OWN, OTHER)], stdout=subprocess.PIPE) as cat:
+            code, errors = self.late_import("piped", "/dev/stdin", stdin=cat.stdout)
+        self.assertEqual(code, UNREACHABLE, errors)
+        self.assertIn(f"the cluster answered that it is {OTHER}; run the import again", errors)
+
+    def test_without_a_cluster_bad_input_is_reported(self):
+        alone = {**self.cluster.environ, "SKEP_CONTEXTS": str(self.folder({}) / "missing.yaml")}
+        self.fails(USAGE, "image", "import", "other", self.archive(OTHER), env=alone,
+                   says=f"(?s)no cluster is configured.*assumed that the cluster is {OWN}.*no image for linux/{OCI_NAMES[OWN]}")
+        said = self.fails(USAGE, "image", "import", "device", "/dev/null", env=alone, says="neither a file nor a directory")
+        self.assertNotIn("no cluster", said)
+
+
+class OtherArchitecture(ArchitectureCase):
     SCHEDULERS, AGENTS = 3, 0
 
     @classmethod
@@ -34,20 +94,6 @@ class OtherArchitecture(ClusterCase):
         with open(os.path.join(folder, "config.yaml"), "a", encoding="utf-8") as f:
             f.write("gvisor: {enabled: off}\n")
         cluster.adopt("agent", "n1", cluster.spawn_daemon("agent", "n1"))
-
-    def folder(self, files):
-        folder = pathlib.Path(tempfile.mkdtemp(dir=self.cluster.folder))
-        for name, text in files.items():
-            (folder / name).write_text(text)
-        return folder
-
-    def archive(self, *architectures):
-        """An OCI archive with an image for each architecture, whose variable FOR names it."""
-        oci, layers, path = Layout(), [tar_of({"etc/a": (b"a", 0o644)})], self.folder({}) / "image.tar"
-        entries = [oci.manifest(layers, config=config_of(layers, OCI_NAMES[name], Env=[f"FOR={name}"])) | oci_platform(OCI_NAMES[name])
-                   for name in architectures]
-        write_archive(path, oci.done([oci.index(entries)]))
-        return path
 
     def refusal_alert(self):
         rows = json.loads(self.cluster.skep("alert", "list", "-o", "json", check=False).stdout or "[]")
