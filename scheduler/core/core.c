@@ -42,6 +42,7 @@
 #include "scheduler/core/invocations/schedules.h"
 #include "scheduler/core/invocations/spawns.h"
 #include "scheduler/core/invocations/tenants.h"
+#include "scheduler/core/model/architecture_choice.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
@@ -591,6 +592,7 @@ void core_tick(struct core *c, struct core_time now)
     clock_record_update(c, now);
     access_notes_tick(c, now);
     alerts_tick(c, now);
+    architecture_choice_tick(c);
     audit_summary_tick(c, now);
     dispatch_expire(c, now);
     durable_tick(c, now);

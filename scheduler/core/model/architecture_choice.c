@@ -1,6 +1,7 @@
 #include "scheduler/core/model/architecture_choice.h"
 
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/nodes.h"
 
 /* An older cluster cannot store the setting. A new cluster gets its version in a moment. */
 static bool is_undecided(const struct core *c)
@@ -57,4 +58,17 @@ struct status architecture_choice_make(struct core *c, struct core_time now,
                            "cannot store the setting " ARCHITECTURE_SETTING "; try again");
     }
     return status_ok();
+}
+
+void architecture_choice_tick(struct core *c)
+{
+    if (c->architecture_chosen == NULL || !is_undecided(c) || c->changes_pending > 0) {
+        return;
+    }
+    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+        if (n->registered) {
+            return;
+        }
+    }
+    c->architecture_chosen = NULL;
 }

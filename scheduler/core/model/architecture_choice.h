@@ -23,4 +23,8 @@ NODISCARD struct status architecture_choice_make(struct core *c, struct core_tim
                                                  const struct architecture *wanted,
                                                  struct errmsg *msg);
 
+/* Forgets a choice that has left nothing in the catalog, as after a failed first deploy or the
+ * removal of the only node. */
+void architecture_choice_tick(struct core *c);
+
 #endif

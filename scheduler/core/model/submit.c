@@ -29,6 +29,7 @@ struct proposal {
     struct pending_share *share; /* whose room it takes, and how much; NULL: nobody's */
     size_t bytes;
     struct work_in_flight work;
+    const struct architecture *architecture; /* that it sets for the cluster; NULL: none */
     UT_hash_handle hh;
 };
 
@@ -191,6 +192,29 @@ static bool decides_architecture(const struct command *cmd)
            cmd->type == COMMAND_POOL_PUT;
 }
 
+static const struct architecture *architecture_set_by(const struct command *cmd)
+{
+    if (cmd->type != COMMAND_SETTING ||
+        strcmp(cmd->command_setting.key, ARCHITECTURE_SETTING) != 0) {
+        return NULL;
+    }
+    return cluster_architecture_named(cmd->command_setting.value);
+}
+
+/* An image or a layer was checked against the present architecture, so it must not follow a change
+ * of the setting into the log. */
+static struct status architecture_settle(struct core *c, struct core_time now, struct errmsg *msg)
+{
+    const struct architecture *present = architecture_choice_get(c);
+    for (const struct proposal *p = c->proposals; p != NULL; p = p->hh.next) {
+        if (p->architecture != NULL && p->architecture != present) {
+            return status_fail(msg, STATUS_UNAVAILABLE,
+                               "the setting " ARCHITECTURE_SETTING " is changing; try again");
+        }
+    }
+    return architecture_choice_make(c, now, present, msg);
+}
+
 void core_submit(struct core *c, struct core_time now, const struct command *cmd, core_done done,
                  void *data)
 {
@@ -199,8 +223,7 @@ void core_submit(struct core *c, struct core_time now, const struct command *cmd
     }
     struct errmsg msg;
     if (decides_architecture(cmd)) {
-        const struct status chosen =
-            architecture_choice_make(c, now, architecture_choice_get(c), &msg);
+        const struct status chosen = architecture_settle(c, now, &msg);
         if (!status_is_ok(chosen)) {
             done(data, chosen, msg.text, 0);
             return;
@@ -218,8 +241,12 @@ void core_submit(struct core *c, struct core_time now, const struct command *cmd
         return;
     }
     submit(c, now, cmd,
-           &(struct proposal){
-               .done = done, .data = data, .change = true, .holder = holder, .growth = growth});
+           &(struct proposal){.done = done,
+                              .data = data,
+                              .change = true,
+                              .holder = holder,
+                              .growth = growth,
+                              .architecture = architecture_set_by(cmd)});
 }
 
 void submit_admitted_work(struct core *c, struct core_time now, const struct command *cmd,

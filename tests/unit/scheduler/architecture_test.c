@@ -155,6 +155,75 @@ static void the_leader_decides_if_a_function_comes_first(void **state)
     setting_is(w, "arm64");
 }
 
+static void a_deploy_does_not_follow_a_change_in_flight(void **state)
+{
+    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64, ARCHITECTURE_VERSION);
+    const struct command change = {
+        .type = COMMAND_SETTING,
+        .by = "",
+        .command_setting = {.key = ARCHITECTURE_SETTING, .value = "arm64"}};
+    enum status_code changed, deployed;
+    w->hold = true;
+    core_submit(w->core, w->now, &change, on_done, &changed);
+    deploy_submit(w, &deployed);
+    assert_int_equal(deployed, STATUS_UNAVAILABLE);
+    world_commit(w);
+    assert_int_equal(changed, STATUS_OK);
+
+    core_submit(w->core, w->now, &change, on_done, &changed); /* It changes nothing. */
+    deploy_submit(w, &deployed);
+    world_commit(w);
+    assert_int_equal(deployed, STATUS_OK);
+}
+
+static void a_failed_first_deploy_decides_nothing(void **state)
+{
+    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64, ARCHITECTURE_VERSION);
+    enum status_code result;
+    w->propose_code = STATUS_LIMIT;
+    deploy_submit(w, &result);
+    assert_int_equal(result, STATUS_LIMIT);
+    w->propose_code = STATUS_OK;
+    world_run(w, 100);
+    arrive(w, 1, "arm64");
+    setting_is(w, "arm64");
+}
+
+static void a_choice_lasts_while_its_deploy_is_in_flight(void **state)
+{
+    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64, ARCHITECTURE_VERSION);
+    enum status_code result;
+    w->hold = true;
+    deploy_submit(w, &result);
+    core_tick(w->core, w->now);
+    assert_false(architecture_choice_is_open(w->core));
+    world_commit(w);
+}
+
+static void a_choice_lasts_until_the_only_node_is_removed(void **state)
+{
+    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64, ARCHITECTURE_VERSION);
+    w->propose_code = STATUS_LIMIT; /* The node registers, but is not yet in the catalog. */
+    arrive(w, 1, "x86-64");
+    w->propose_code = STATUS_OK;
+    core_tick(w->core, w->now);
+    arrive(w, 2, "arm64");
+    expect(w, "a2 " ARM64_REFUSED);
+
+    const struct command admission = {
+        .type = COMMAND_NODE_ADMIT, .by = "", .command_node_admit.name = "n1"};
+    assert_int_equal(world_apply(w, &admission).code, STATUS_OK);
+    const struct command removal = {
+        .type = COMMAND_NODE_REMOVE, .by = "", .command_node_remove.name = "n1"};
+    assert_int_equal(world_apply(w, &removal).code, STATUS_OK);
+    world_run(w, 100);
+    forget_lines(w);
+    agent_heartbeat(w, 2, 7);
+    expect(w, "a2 lead term=5 -agent/n1 ask\n");
+    register_as(w, 2, "arm64");
+    setting_is(w, "arm64");
+}
+
 static void an_older_cluster_is_x86_64(void **state)
 {
     struct world *w = cluster_new(state, &ARCHITECTURE_ARM64, ARCHITECTURE_VERSION - 1);
@@ -273,6 +342,10 @@ int main(void)
         TEST(agents_wait_while_the_choice_is_in_flight),
         TEST(a_choice_that_was_not_proposed_is_made_again),
         TEST(the_leader_decides_if_a_function_comes_first),
+        TEST(a_deploy_does_not_follow_a_change_in_flight),
+        TEST(a_failed_first_deploy_decides_nothing),
+        TEST(a_choice_lasts_while_its_deploy_is_in_flight),
+        TEST(a_choice_lasts_until_the_only_node_is_removed),
         TEST(an_older_cluster_is_x86_64),
         TEST(a_refused_agent_is_explained_and_not_asked_again),
         TEST(an_unknown_architecture_is_refused_and_decides_nothing),
