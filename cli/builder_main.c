@@ -5,6 +5,7 @@
 #include "cli/common/builder_preamble.h"
 #include "cli/common/workspace_roots.h"
 #include "cli/deploy/build_context.h"
+#include "cli/deploy/remote_deploy.h"
 #include "cli/packages/installer.h"
 #include "cli/parse.h"
 #include "common/cleanup.h"
@@ -23,6 +24,10 @@ static struct status workspace_make(struct cli *cli, json_t *head, struct errmsg
     cli->above = json_object_get(head, "above");
     build_context_originals_set(json_object_get(head, "originals"));
     build_context_sent_set(json_object_get(head, "paths"));
+    const char *own_secrets = json_string_value(json_object_get(head, "own_secrets"));
+    if (own_secrets != NULL) {
+        (void)setenv(OWN_SECRETS_VARIABLE, own_secrets, 1);
+    }
     const bool has_disk = builder_own() == BUILDER_BUILD;
     AUTO_CLOSE int copy =
         has_disk ? open(BUILDER_ARCHIVE_FILE, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600) : -1;

@@ -6,6 +6,7 @@
 #include "cli/common/builder_files.h"
 #include "cli/deploy/deploy_settings.h"
 #include "cli/deploy/release_plan.h"
+#include "cli/deploy/remote_deploy.h"
 #include "cli/deploy/step_outcomes.h"
 #include "common/function/image_ref.h"
 #include "common/hex.h"
@@ -269,11 +270,9 @@ static const char *change_word(const struct plan *p, const struct manifest_chang
     return c->before == NULL ? "added" : c->after == NULL ? "removed" : "changed";
 }
 
-/* The Python package stores the secrets that a program defines just before a real deploy. For a
- * plan, it lists their names in this variable, with a space before and after each. */
 static bool secret_is_of_program(const struct deployment *d, const char *name)
 {
-    const char *names = getenv("_SKEP_OWN_SECRETS");
+    const char *names = getenv(OWN_SECRETS_VARIABLE);
     char word[sizeof(struct name) + 2];
     (void)snprintf(word, sizeof word, " %s ", name);
     return d->of_python && names != NULL && strstr(names, word) != NULL;

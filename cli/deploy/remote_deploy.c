@@ -168,6 +168,10 @@ static struct status head_make(struct remote *r, struct errmsg *msg)
     if (head == NULL) {
         return status_fail(msg, STATUS_INVALID, "%.200s: the path is not valid UTF-8", folder);
     }
+    const char *own_secrets = getenv(OWN_SECRETS_VARIABLE);
+    if (own_secrets != NULL) {
+        (void)json_object_set_new(head, "own_secrets", json_string(own_secrets));
+    }
     if (r->paths != NULL) { /* An older builder refuses an array, and builds nothing from a part. */
         head = mem_must(json_pack("[o]", head));
     }

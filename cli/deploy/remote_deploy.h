@@ -19,4 +19,9 @@ int remote_deploy_run(struct deployment *d);
  * another namespace, or need files that the client has left out. False: the reason was printed. */
 bool remote_deploy_accept(const struct deployment *d, int *code);
 
+/* The Python package stores the secrets that a program defines just before a real deploy. For a
+ * plan, it lists their names in this variable, with a space before and after each. A builder gets
+ * the client's value. */
+#define OWN_SECRETS_VARIABLE "_SKEP_OWN_SECRETS"
+
 #endif

@@ -161,9 +161,10 @@ class Apps(AppCase):
     def test_a_plan_misses_only_the_secrets_that_the_deploy_does_not_store(self):
         secrets = "[skep.Secret.from_dict({'A': 'b'}), skep.Secret.from_name('absent')]"
         (self.folder / "planned.py").write_text(f"import skep\napp = skep.App()\n@app.function(secrets={secrets})\ndef f(): pass\n")
-        warnings = [line for line in self.skep("deploy", "planned.py", "--plan").stderr.splitlines() if "would fail" in line]
-        self.assertEqual(len(warnings), 1, warnings)
-        self.assertIn("no secret absent", warnings[0])
+        for where in [], ["--remote"]:
+            warnings = [line for line in self.skep("deploy", "planned.py", "--plan", *where).stderr.splitlines() if "would fail" in line]
+            self.assertEqual(len(warnings), 1, warnings)
+            self.assertIn("no secret absent", warnings[0])
 
     def test_a_refused_snapshot_is_explained_with_the_decorators(self):
         (self.folder / "early.py").write_text(

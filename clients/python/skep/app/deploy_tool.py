@@ -29,7 +29,7 @@ from . import cluster, output, place
 PROGRAM_VARIABLE = "SKEP_PROGRAM"
 # Set if SKEP_URL is a plain HTTP server on loopback, which the full program would refuse.
 CONTEXT_VARIABLE = "_SKEP_CONTEXT"
-_OWN_SECRETS_VARIABLE = "_SKEP_OWN_SECRETS"  # cli/deploy/deploy_plan.c
+_OWN_SECRETS_VARIABLE = "_SKEP_OWN_SECRETS"  # cli/deploy/remote_deploy.h
 PLACE = "_at"  # in the keys of a function or a step: "FILE:LINE", and perhaps ": " and a title
 RENEW_S = 15.0
 _COLUMNS_VARIABLE = "_SKEP_COLUMNS"  # cli/image/meter.h
