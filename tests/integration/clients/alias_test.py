@@ -101,7 +101,8 @@ class Names(unittest.TestCase):
 
     def test_a_keyword_may_ask_for_what_skep_does_anyway(self):
         modal.Image.from_registry("a", platform="linux/amd64")
-        self.assertRaisesRegex(skep.Invalid, "platform=", modal.Image.from_registry, "a", platform="linux/arm64")
+        modal.Image.from_registry("a", platform="linux/arm64")
+        self.assertRaisesRegex(skep.Invalid, "platform=", modal.Image.from_registry, "a", platform="linux/riscv64")
         with contextlib.redirect_stderr(io.StringIO()) as said:
             modal.App("a", tags={"team": "b"})
         self.assertIn("tags= in App has no effect", said.getvalue())

@@ -110,6 +110,14 @@ class Images(Case):
         with self.assertRaisesRegex(skep.Invalid, "program.py:2: this step needs a node with a writable root"):
             self.keys(options)
 
+    def test_a_platform_must_be_the_clusters(self):
+        self.write({"Dockerfile": "FROM a\n"})
+        for self.offers["architecture"], own, other in (None, "amd64", "arm64"), ("x86-64", "amd64", "arm64"), ("arm64", "arm64", "amd64"):
+            for base in 'from_registry("a", ', 'from_dockerfile("Dockerfile", ', "debian_slim(", "micromamba(":
+                self.assertIn("image", self.keys(f'image=Image.{base}platform="linux/{own}")'))
+                with self.assertRaisesRegex(skep.Invalid, f"program.py:2: .*platform='linux/{other}' on a linux/{own} cluster"):
+                    self.keys(f'image=Image.{base}platform="linux/{other}")')
+
     def test_a_step_keeps_a_volume_read_only(self):
         volumes = '{"/in": skep.Volume.from_name("data").read_only(), "/out": skep.Volume.from_name("data")}'
         keys = self.keys(f'image=Image.debian_slim("3.11").run_commands("true", volumes={volumes})')

@@ -23,7 +23,7 @@ _ADVICE = {
     "allow_concurrent_inputs": "use @skep.concurrent",
     "mounts": "use Image.add_local_dir",
     "network_file_systems": "use volumes=",
-    "platform": "remove it, since images are built for the cluster's architecture",
+    "platform": "give it to the base image, such as Image.from_registry",
 }
 # With these values, a keyword asks for what Skep does anyway.
 _AS_IN_SKEP = {

@@ -117,6 +117,11 @@ def has_sandbox_labels() -> bool:
     return bool(offers().get("sandbox_labels"))
 
 
+def platform() -> str:
+    """The nodes' architecture, as container tools write it. Older clusters are x86-64."""
+    return "linux/arm64" if offers().get("architecture") == "arm64" else "linux/amd64"
+
+
 def lock_ending() -> str:
     """The ending of the lock files that fit only one architecture: cli/packages/lock_names.h."""
     return ".arm64.lock" if offers().get("architecture") == "arm64" else ".lock"

@@ -62,6 +62,16 @@ def _given(**options: object) -> dict[str, Any]:
     return {key: value for key, value in options.items() if value}
 
 
+def _base_options(what: str, rest: Mapping[str, object]) -> dict[str, Any]:
+    """Refuses a base's other keywords, except platform=, which a deploy compares with the cluster."""
+    others = dict(rest)
+    platform = others.pop("platform", None)
+    if platform and platform not in ("linux/amd64", "linux/arm64"):
+        place.refuse(f"platform={platform!r} in {what}", "use linux/amd64 or linux/arm64")
+    place.refuse_keywords(what, others)
+    return _given(platform=platform)
+
+
 class Image:
     """The packages, files and variables that a function or a sandbox runs with.
 
@@ -102,8 +112,10 @@ class Image:
             python_version: Such as "3.13". The default is the version that runs this program.
             force_build: Builds all steps again at each deploy.
         """
-        place.refuse_keywords("debian_slim", rest)
-        return Image(())._with("debian", None, python=python_version, force_build=force_build)
+        options = _base_options("debian_slim", rest)
+        return Image(())._with(
+            "debian", None, python=python_version, force_build=force_build, **options
+        )
 
     @staticmethod
     def micromamba(
@@ -113,8 +125,8 @@ class Image:
 
         The arguments are those of `debian_slim`.
         """
-        place.refuse_keywords("micromamba", rest)
-        return Image.debian_slim(python_version, force_build)._with("conda", [])
+        options = _base_options("micromamba", rest)
+        return Image.debian_slim(python_version, force_build, **options)._with("conda", [])
 
     @staticmethod
     def from_registry(
@@ -140,8 +152,10 @@ class Image:
                 "secret= in from_registry",
                 "log in with skopeo or docker, or pass --build-env DOCKER_AUTH_CONFIG",
             )
-        place.refuse_keywords("from_registry", rest)
-        image = Image(())._with("registry", tag, python=add_python, force_build=force_build)
+        options = _base_options("from_registry", rest)
+        image = Image(())._with(
+            "registry", tag, python=add_python, force_build=force_build, **options
+        )
         if not setup_dockerfile_commands:
             return image
         return image.dockerfile_commands(list(setup_dockerfile_commands))
@@ -167,7 +181,7 @@ class Image:
             add_python: A version of Python to add, for an image that has none.
             force_build: Builds all steps again at each deploy.
         """
-        place.refuse_keywords("from_dockerfile", rest)
+        options = _base_options("from_dockerfile", rest)
         return Image(())._with(
             "dockerfile",
             os.path.abspath(path),
@@ -176,6 +190,7 @@ class Image:
             args=dict(build_args or {}),
             python=add_python,
             force_build=force_build,
+            **options,
         )
 
     @staticmethod

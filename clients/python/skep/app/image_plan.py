@@ -89,6 +89,7 @@ class ImagePlan:
                 "pass it to Sandbox.create",
                 self.base.at,
             )
+        self._check_platform()
         self.needs = needs
         self.pips = self._of_kind("pip")
         self.condas = self._of_kind("conda")
@@ -114,6 +115,15 @@ class ImagePlan:
         return [step for step in self.steps if step.kind in kinds]
 
     # ---- The base and its Python ----
+
+    def _check_platform(self) -> None:
+        wanted = self.base.options.get("platform")
+        if wanted and wanted != cluster.platform():
+            place.refuse(
+                f"platform={wanted!r} on a {cluster.platform()} cluster",
+                "remove platform=, or use another cluster",
+                self.base.at,
+            )
 
     def _choose_base(self, builds_here: bool) -> None:
         stated = self.base.options["python"]
