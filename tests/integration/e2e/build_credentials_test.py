@@ -10,6 +10,7 @@ import tempfile
 import unittest
 from typing import BinaryIO
 
+from architecture import CONDA_PLATFORM, LOCK_ENDING
 from cluster import FAILED
 from ecosystems_test import write_channel
 from lock_files_test import PROGRAMS, PROJECT, LockedCase
@@ -166,7 +167,7 @@ class Credentials(LockedCase):
         """The lock file is given, since micromamba 2.9 cannot install from such a channel after it resolves."""
         write_channel(f"{self.served}/t/{PASSWORD}/own")
         folder = self.conda_project(f"http://{self.host}/t/${{TOKEN}}/own")
-        write_files(folder, {"environment.lock": f"@EXPLICIT\nhttp://{self.host}/own/linux-64/kernels-1-cuda12.tar.bz2\n"})
+        write_files(folder, {f"environment{LOCK_ENDING}": f"@EXPLICIT\nhttp://{self.host}/own/{CONDA_PLATFORM}/kernels-1-cuda12.tar.bz2\n"})
         self.fails(FAILED, "deploy", folder, says=r"environment.yml: a channel has \$\{TOKEN\}, which is not set")
         self.cluster.environ["TOKEN"] = PASSWORD
         self.assertNotIn(PASSWORD, self.deploy(folder, "--locked")[1])
@@ -182,7 +183,7 @@ class Credentials(LockedCase):
                 folder = self.conda_project(channel)
                 caches = [f"--build-env=CONDA_PKGS_DIRS={tempfile.mkdtemp(dir=self.cluster.folder)}" for _ in range(2)]
                 revision, _ = self.deploy(folder, caches[0])
-                self.assertIn(f"\n{locked}/linux-64/", pathlib.Path(folder, "environment.lock").read_text())
+                self.assertIn(f"\n{locked}/{CONDA_PLATFORM}/", pathlib.Path(folder, f"environment{LOCK_ENDING}").read_text())
                 again, said = self.deploy(folder, "--locked", "--rebuild", caches[1])
                 self.assertEqual((again, PASSWORD in said), (revision, False))
 

@@ -8,6 +8,7 @@ import re
 import shutil
 import unittest
 
+from architecture import CONDA_PLATFORM
 from cluster import FAILED, wait_for
 from projects import ProjectCase, write_files, write_wheel
 
@@ -31,11 +32,11 @@ def write_channel(folder):
     """The package kernels has a CPU build and two CUDA builds. A solver prefers the last build that it can install."""
     records = {}
     for number, (build, needs) in enumerate({"cpu": [], "cuda12": ["__cuda >=12"], "cuda13": ["__cuda >=13"]}.items()):
-        record = {"name": "kernels", "version": "1", "build": build, "build_number": number, "depends": needs, "subdir": "linux-64"}
+        record = {"name": "kernels", "version": "1", "build": build, "build_number": number, "depends": needs, "subdir": CONDA_PLATFORM}
         write_files(f"{folder}/{build}", {"info/index.json": json.dumps(record), "info/files": "build\n", "build": build})
-        archive = pathlib.Path(shutil.make_archive(f"{folder}/linux-64/kernels-1-{build}", "bztar", f"{folder}/{build}"))
+        archive = pathlib.Path(shutil.make_archive(f"{folder}/{CONDA_PLATFORM}/kernels-1-{build}", "bztar", f"{folder}/{build}"))
         records[archive.name] = {**record, "size": archive.stat().st_size, "md5": hashlib.md5(archive.read_bytes()).hexdigest()}
-    write_files(folder, {"linux-64/repodata.json": json.dumps({"packages": records}), "noarch/repodata.json": '{"packages": {}}'})
+    write_files(folder, {f"{CONDA_PLATFORM}/repodata.json": json.dumps({"packages": records}), "noarch/repodata.json": '{"packages": {}}'})
 
 
 class Ecosystems(ProjectCase):

@@ -4,6 +4,7 @@ import pathlib
 import subprocess
 import tempfile
 
+from architecture import LIBC, LOADER
 from buildah import busybox_files
 from cluster import ClusterCase
 from debian_images import write_image
@@ -61,9 +62,9 @@ class Habits(ClusterCase):
     def with_tool(self, folder: pathlib.Path) -> pathlib.Path:
         """Adds the program TOOL with its C library, which COPY root / installs."""
         (folder / "root/opt").mkdir(parents=True)
-        link = "-Wl,--dynamic-linker=/opt/ld-linux-x86-64.so.2,-rpath=/opt"
+        link = f"-Wl,--dynamic-linker=/opt/{pathlib.Path(LOADER).name},-rpath=/opt"
         subprocess.run(["gcc", "-x", "c", link, "-o", folder / "root/opt/tool", "-"], input=TOOL.encode(), check=True)
-        subprocess.run(["cp", "/lib64/ld-linux-x86-64.so.2", "/lib/x86_64-linux-gnu/libc.so.6", folder / "root/opt"], check=True)
+        subprocess.run(["cp", LOADER, LIBC, folder / "root/opt"], check=True)
         return folder
 
     def output(self, name: str, folder: pathlib.Path) -> list[str]:

@@ -6,6 +6,7 @@ import os
 import pathlib
 import shutil
 
+from architecture import OCI_ARCHITECTURE
 from cluster import FAILED, ClusterCase, run, wait_for
 from image_archives import docker_entry, sha, write_archive
 from image_test import libraries, tar_of
@@ -241,7 +242,8 @@ class WebApps(ClusterCase):
         busybox = shutil.which("busybox")
         files = {path.lstrip("/"): (pathlib.Path(path).read_bytes(), 0o755) for path in (busybox, *libraries(busybox))}
         layer = tar_of({**files, "srv/index.html": (b"from the image", 0o644)})
-        text = json.dumps({"architecture": "amd64", "os": "linux", "config": config, "rootfs": {"type": "layers", "diff_ids": [f"sha256:{sha(layer)}"]}})
+        text = json.dumps({"architecture": OCI_ARCHITECTURE, "os": "linux", "config": config,
+                           "rootfs": {"type": "layers", "diff_ids": [f"sha256:{sha(layer)}"]}})
         manifest = json.dumps([docker_entry("config.json", ["layer.tar"], "x:1")])
         path = os.path.join(self.cluster.folder, f"{name}.tar")
         write_archive(path, {"config.json": text.encode(), "layer.tar": layer, "manifest.json": manifest.encode()})
