@@ -98,10 +98,16 @@ static const char *option_of(struct step_writer *w, const char *name, const char
     return value[0] != '\0' ? build_text(&w->build, " --%s=%s", name, quoted(w, value)) : "";
 }
 
+/* In a JSON array, a path needs quotes of its own only if the expansion would change it. */
+static const char *path_word(struct step_writer *w, const char *path)
+{
+    return strpbrk(path, "\"'\\$<") != NULL ? quoted(w, path) : path;
+}
+
 static const char *copy_text(struct step_writer *w, const struct step_spec *s)
 {
     struct build *b = &w->build;
-    const struct text paths[] = {{quoted(w, s->copy)}, {quoted(w, s->to)}};
+    const struct text paths[] = {{path_word(w, s->copy)}, {path_word(w, s->to)}};
     const char *text =
         build_text(b, "COPY%s%s", option_of(w, "chown", s->user), option_of(w, "chmod", s->mode));
     for (size_t i = 0; i < s->exclude_count; i++) {

@@ -143,7 +143,8 @@ class Dockerfiles(ClusterCase):
         self.fails(USAGE, "deploy", folder, says="copy: the context api has no outer")
         write_files(folder, {"skep.yaml": manifest % "inner"})
         for options in [], ["--remote"]:
-            self.cluster.skep("deploy", folder, "--no-trial", *options, timeout=SECONDS)
+            done = self.cluster.skep("deploy", folder, "--no-trial", *options, timeout=SECONDS)
+            self.assertIn(b'COPY ["inner", "/word"]', done.stderr)
             self.assertEqual(self.cluster.call("parts"), b"inside")
 
     def test_each_client_takes_only_what_steps_read(self) -> None:
