@@ -5,6 +5,7 @@
 #include "cli/common/gateway_settings.h"
 #include "cli/deploy/project_path.h"
 #include "cli/dev/dev_web.h"
+#include "cli/dev/function_url.h"
 #include "cli/parse.h"
 #include "common/mem.h"
 
@@ -115,6 +116,10 @@ static struct status context_pass(const char *given, struct errmsg *msg)
         (void)setenv(GATEWAY_URL_VARIABLE, f.url, 1);
         (void)setenv(GATEWAY_TOKEN_VARIABLE, f.token, 1);
         (void)setenv("SKEP_CA", f.ca, 1);
+    }
+    char token_file[CONFIG_PATH_BYTES_MAX + 1];
+    if (status_is_ok(s) && dev_web_token_file(k, token_file)) {
+        (void)setenv(FUNCTION_URL_TOKEN_FILE_VARIABLE, token_file, 1);
     }
     mem_wipe(f.token, sizeof f.token);
     context_config_close(contexts);

@@ -5,6 +5,7 @@
 #include "common/mem.h"
 #include "common/pki/browser_key.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 /* A new function gets its port a moment after the deploy. Also, the skep-web of a development
@@ -13,6 +14,10 @@ enum { ASKS_MAX = 50, ASK_EVERY_MS = 100 };
 
 static bool token_file_find(const struct cli *cli, char out[CONFIG_PATH_BYTES_MAX + 1])
 {
+    const char *passed = getenv(FUNCTION_URL_TOKEN_FILE_VARIABLE);
+    if (cli->contexts == NULL && passed != NULL) {
+        return snprintf(out, CONFIG_PATH_BYTES_MAX + 1, "%s", passed) <= CONFIG_PATH_BYTES_MAX;
+    }
     const struct context *k = NULL;
     return cli->contexts != NULL &&
            status_is_ok(context_find(cli->contexts, cli->options.context, &k, NULL)) &&

@@ -8,6 +8,10 @@
 
 enum { FUNCTION_URL_BYTES = 640 };
 
+/* The path of a development cluster's token file. The commands that a Python file starts use the
+ * gateway, so they have no context that leads to that file. */
+#define FUNCTION_URL_TOKEN_FILE_VARIABLE "_SKEP_DEV_TOKEN_FILE"
+
 /* Asks the leader. out is empty if the function has no URL, or the question fails. */
 void function_url_ask(struct cli *cli, struct client *c, const char *function,
                       char out[FUNCTION_URL_BYTES]);

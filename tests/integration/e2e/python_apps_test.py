@@ -43,6 +43,10 @@ class AppCase(ClusterCase):
     def url(self, name):
         return self.cluster.rows("function", "show", name)[0]["url"].partition("?")[0].rstrip("/")
 
+    def browser_url(self, name):
+        [url] = re.findall(r"http://\S+\?skep_key=\w+", self.skep("function", "show", name).stdout)
+        return url
+
     def get(self, name, path="/"):
         url = urllib.parse.urlsplit(self.url(name))
         connection = http.client.HTTPConnection("127.0.0.1", url.port, timeout=COMMAND_SECONDS)
@@ -131,7 +135,11 @@ class Apps(AppCase):
 
     def test_a_deploy_serves_and_deletes_what_has_left(self):
         self.cluster.skep("secret", "set", "service-keys", "--file", "-", input=b"COLOR=blue\n")
-        self.assertIn("needs a token", self.skep("deploy", "service.py").stderr)
+        deployed = self.skep("deploy", "service.py")
+        self.assertIn(f"url: {self.browser_url('service-front')}\n", deployed.stdout)
+        self.assertIn("skep: front: the URL needs a token", deployed.stderr)
+        self.assertIn("skep: server: the URL is public", deployed.stderr)
+        self.assertNotIn("http://", deployed.stderr)
         self.assertEqual(self.get("service-front")[0], 401)
         self.assertEqual(self.get("plain-server"), (200, "server"))
         self.assertEqual(self.get("plain-server", "/large"), (200, str(9 << 20)))
@@ -187,6 +195,14 @@ class Apps(AppCase):
     def test_the_value_of_an_option_is_not_the_program(self):
         (self.folder / "skep.yaml").write_text("name: named.py\ncommand: [cat]\n")
         self.assertIn("named.py is deployed", self.skep("deploy", "--function", "named.py", ".", "--no-trial").stdout)
+
+    def test_a_run_prints_the_url_with_its_key_and_gives_the_program_the_plain_url(self):
+        (self.folder / "keyed.py").write_text(
+            "import skep\napp = skep.App()\n@app.function()\n@skep.wsgi_app()\ndef web(): return print\n"
+            "@app.local_entrypoint()\ndef main(): print(web.get_web_url())\n")
+        done = self.skep("run", "keyed.py")
+        self.assertRegex(done.stdout, r"^http://[\w.-]+:\d+\n$")
+        self.assertRegex(done.stderr, rf"skep: web: {re.escape(done.stdout.strip())}/\?skep_key=[0-9a-f]{{32}} \(needs a token")
 
     def test_serve_deploys_each_edit(self):
         page = self.folder / "page.py"

@@ -233,14 +233,23 @@ def _keep_locks(stage: Path, locks: Path, prunes: bool) -> None:
                 shutil.copyfile(lock, kept)
 
 
-def _command(stage: Path, words: list[str]) -> list[str]:
-    words = ["deploy", str(stage), f"--in={cluster.namespace()}", *words]
+def _command(words: list[str]) -> list[str]:
     full_program = program()
     if full_program is None:
         return [*python_command(), *words]
     if context := os.environ.get(CONTEXT_VARIABLE):
-        words.append(f"--context={context}")
+        return [full_program, *words, f"--context={context}"]
     return [full_program, *words]
+
+
+def browser_url(function: str, url: str) -> str:
+    """Under skep dev, the full program adds a key that logs a browser in: cli/dev/function_url.h."""
+    if program() is None or not url.startswith("http://"):
+        return url
+    command = _command(["function", "show", function])
+    shown = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True).stdout
+    keyed = re.search(re.escape(url) + r"/?\?skep_key=\w+", shown.decode(errors="replace"))
+    return keyed[0] if keyed else url
 
 
 def run(
@@ -269,7 +278,7 @@ def run(
 
     sys.stdout.flush()
     with subprocess.Popen(
-        _command(stage, words),
+        _command(["deploy", str(stage), f"--in={cluster.namespace()}", *words]),
         stdin=subprocess.DEVNULL,
         stdout=stdout,
         stderr=subprocess.PIPE,

@@ -23,6 +23,7 @@ from .image_plan import Reason
 _FUNCTIONS_MAX = 64  # of a manifest: common/manifest/load.h
 _EXIT_WAIT_S = 35.0  # for exit hooks
 _DETACHED_WAIT_S = 0.3
+_NEEDS_TOKEN = "needs a token; --public or requires_proxy_auth=False opens it"
 
 
 @dataclasses.dataclass
@@ -69,12 +70,17 @@ def web_urls(plan: manifest.Plan) -> dict[str, str]:
     return urls
 
 
-def tell_urls(plan: manifest.Plan) -> None:
+def tell_urls(plan: manifest.Plan, are_printed: bool = False) -> None:
+    """If the deploy has printed the URLs, this adds only who may use them."""
     for name, url in web_urls(plan).items():
-        login = "needs a token; --public or requires_proxy_auth=False opens it"
-        if plan.functions[name]["web"]["login"] == "none":
-            login = "public"
-        output.show(sys.stderr, f"skep: {plan.titles[name]}: {url} ({login})\n")
+        is_public = plan.functions[name]["web"]["login"] == "none"
+        if are_printed:
+            text = "the URL is public" if is_public else f"the URL {_NEEDS_TOKEN}"
+        elif is_public:
+            text = f"{url} (public)"
+        else:
+            text = f"{deploy_tool.browser_url(plan.names.qualified(name), url)} ({_NEEDS_TOKEN})"
+        output.show(sys.stderr, f"skep: {plan.titles[name]}: {text}\n")
 
 
 # ---- Checks and secrets ----
@@ -361,7 +367,7 @@ def deploy(app: App, choices: Choices) -> None:
         raise skep.Invalid(f"the application {plan.app_name} has no function to deploy")
     if not choices.is_plan:
         _delete_old_secrets(plan)
-        tell_urls(plan)
+        tell_urls(plan, are_printed=choices.json_to is None and choices.function is None)
 
 
 # ---- Runs ----
