@@ -21,6 +21,7 @@
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/utsname.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -589,14 +590,35 @@ static void memory_that_runs_short_takes_the_cell_first(void **state)
     harness_close(&h);
 }
 
+/* Before Linux 6.11, a process keeps its filter until its parent has reaped it. */
+static bool zombies_keep_their_filter(void)
+{
+    struct utsname name;
+    assert_int_equal(uname(&name), 0);
+    return strverscmp(name.release, "6.11") < 0;
+}
+
+/* Returns false if the process has none of these states after ten seconds. */
+static bool state_wait(uint32_t pid, const char *states)
+{
+    char have[64] = "";
+    for (int i = 0; i < 2000; i++) {
+        (void)poll(NULL, 0, 5);
+        status_line(pid, "State", have, sizeof have);
+        if (have[0] != '\0' && strchr(states, have[0]) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* By itself, without taking the processor from skep-cell, which is stopped here and cannot end
- * it. */
+ * it. Where the kernel does not report the end yet, the sentry sleeps. */
 static void the_sentry_ends_with_the_last_process(void **state)
 {
     (void)state;
     HARNESS_NEEDS_ROOT();
     struct harness h;
-    char have[64] = "";
     harness_open(&h, "serve", NULL);
     harness_start(&h);
     harness_wait_started(&h);
@@ -604,12 +626,10 @@ static void the_sentry_ends_with_the_last_process(void **state)
     uint32_t pid = sentry_of(&h);
     assert_int_equal(kill(h.process.pid, SIGSTOP), 0);
     assert_int_equal(kill((pid_t)h.start_event.pid, SIGKILL), 0);
-    for (int i = 0; i < 2000 && have[0] != 'Z'; i++) {
-        (void)poll(NULL, 0, 5);
-        status_line(pid, "State", have, sizeof have);
-    }
+    const bool rests = state_wait(h.start_event.pid, "Z") &&
+                       state_wait(pid, zombies_keep_their_filter() ? "SZ" : "Z");
     assert_int_equal(kill(h.process.pid, SIGCONT), 0);
-    assert_int_equal(have[0], 'Z');
+    assert_true(rests);
     harness_wait_ended(&h);
     assert_int_equal(h.end_event.end, CELL_END_SIGNAL);
     harness_close(&h);
