@@ -11,22 +11,23 @@ MANIFEST = "name: {name}\nruntime: c\nhandler: ./signed_function\nsnapshot: memo
 class PointerKeys(ClusterCase):
     SCHEDULERS, AGENTS = 1, 1
 
-    def cold_answer(self, name):
+    def deploy(self, name):
         folder = pathlib.Path(self.cluster.folder, name)
         folder.mkdir()
         shutil.copy(pathlib.Path(BIN, "../tests/signed_function"), folder)
         (folder / "skep.yaml").write_text(MANIFEST.format(name=name))
-        with self.cluster.first_start_by_call(name):
-            self.cluster.skep("deploy", "--no-trial", folder)
+        self.cluster.skep("deploy", folder)
+        wait_for(lambda: [row["state"] for row in self.cluster.rows("snapshot", "list", name)] == ["offered"], "a snapshot")
+
+    def signature_of_a_new_instance(self, name):
+        wait_for(lambda: not self.cluster.ps(name), "the last instance has ended")
         answer = self.cluster.call_json(name)
-        self.assertEqual(answer["origin"], "cold")
+        self.assertIn(answer["origin"], ("restored", "standby"), answer)
         return answer["output"]
 
-    def test_a_restored_instance_has_the_keys_of_its_snapshot(self):
-        signature = self.cold_answer("signed")
-        wait_for(lambda: [row["state"] for row in self.cluster.rows("snapshot", "list", "signed")] == ["offered"], "a snapshot")
-        wait_for(lambda: not self.cluster.ps("signed"), "the cold instance has ended")
-        restored = self.cluster.call_json("signed")
-        self.assertIn(restored["origin"], ("restored", "standby"), restored)
-        self.assertEqual(restored["output"], signature)
-        self.assertNotEqual(self.cold_answer("other"), signature, "another process has other keys")
+    def test_restored_instances_have_the_keys_of_their_snapshot(self):
+        self.deploy("signed")
+        self.deploy("other")
+        signature = self.signature_of_a_new_instance("signed")
+        self.assertEqual(self.signature_of_a_new_instance("signed"), signature)
+        self.assertNotEqual(self.signature_of_a_new_instance("other"), signature, "another snapshot has other keys")
