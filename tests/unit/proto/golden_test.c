@@ -94,6 +94,7 @@ static void message_is(enum message_type type, const char *hex)
         }
         m.node_register.no_cells = "";
         m.node_register.python = "";
+        m.node_register.architecture = "";
         m.node_register.interruptible = false;
         m.node_register.processors = 0;
         m.node_register.clock_us = 0;

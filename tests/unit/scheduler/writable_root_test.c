@@ -138,7 +138,9 @@ static void expect_offers(struct world *w, const char *space, const char *row)
 static void offers_come_from_the_nodes_that_a_namespace_may_use(void **state)
 {
     struct world *w = *state;
-    expect_offers(w, "", "writable_root=false gvisor=false python= gateway= read_only_steps=false");
+    expect_offers(w, "",
+                  "writable_root=false gvisor=false python= architecture=x86-64 gateway= "
+                  "read_only_steps=false");
     agent_open(w, 2);
     agent_register(
         w, 2,
