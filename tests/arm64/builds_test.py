@@ -11,7 +11,7 @@ from projects import ProjectCase, write_files
 DOCKERFILE = """FROM --platform=linux/arm64 base
 ARG TARGETARCH
 COPY greeting /result
-RUN echo "$TARGETARCH $(uname -m)" >>/result
+RUN --network=none echo "$TARGETARCH $(uname -m)" >>/result
 """
 
 
