@@ -273,12 +273,11 @@ static void the_files_open_in_every_usual_way(void **state)
 {
     (void)state;
     static const char *const ways[] = {
-        "os.open(path, flags)",
-        "os.open(path, os.O_NOFOLLOW)",
-        "os.open(name, flags, dir_fd=proc)",
+        "os.open(path, flags)", "os.open(path, os.O_NOFOLLOW)", "os.open(name, flags, dir_fd=proc)",
         "os.chdir('/proc/self') or os.open('../' + name, flags)",
         "os.open(f'/proc/self/fd/{os.open(path, os.O_PATH | flags)}', os.O_NONBLOCK)",
-        "call(2, path.encode(), flags)",
+        /* open, or openat on arm64, which has no open */
+        "call(*((2,) if os.uname().machine == 'x86_64' else (56, -100)), path.encode(), flags)",
         "call(437, proc, name.encode(), struct.pack('3Q', flags, 0, 4), 24)", /* NO_SYMLINKS */
     };
     for (size_t i = 0; i < sizeof ways / sizeof ways[0]; i++) {

@@ -62,8 +62,8 @@ static int setup(void **state)
     memset(eights, 8, sizeof eights);
     memory_fd = memfd_create("memory", MFD_CLOEXEC);
     sentry.proc_fd = open("/proc", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    bool good = write(memory_fd, eights, size) == (ssize_t)size &&
-                fstat(memory_fd, &st) == 0 && sentry.proc_fd >= 0;
+    bool good = write(memory_fd, eights, size) == (ssize_t)size && fstat(memory_fd, &st) == 0 &&
+                sentry.proc_fd >= 0;
     sentry.memory_device = st.st_dev;
     return good ? 0 : 1;
 }
