@@ -233,9 +233,10 @@ static void a_folder_has_one_store(void **state)
 
 static void a_working_set_comes_with_its_snapshot(void **state)
 {
-    static const struct snapshot_range set[] = {{0, 2}, {5, 1}, {250, 6}};
-    static const struct snapshot_range bad[][2] = {
-        {{0, 2}, {2, 1}}, {{5, 1}, {3, 1}}, {{0, 1}, {250, 7}}, {{0, 1}, {4, 0}}};
+    const uint32_t pages = KIT_MIB / (uint32_t)getpagesize();
+    const struct snapshot_range set[] = {{0, 2}, {5, 1}, {pages - 6, 6}};
+    const struct snapshot_range bad[][2] = {
+        {{0, 2}, {2, 1}}, {{5, 1}, {3, 1}}, {{0, 1}, {pages - 6, 7}}, {{0, 1}, {4, 0}}};
     struct kit *k = *state;
     struct errmsg msg = {""};
     struct snapshot_content c = SNAPSHOT_CONTENT_NONE;
