@@ -28,6 +28,7 @@ MODULES = "/usr/lib/python3/dist-packages"
 # Which lists must have what a file starts: the first row that fits its path.
 USERS = (
     (r"tests/bench/", ("--dev", "--bench")),
+    (r"tests/arm64/|deploy/arm64-root\.sh$", ("--dev", "--arm64")),
     (r"(tests|simulations|\.ci)/|deploy/install-deps\.sh$", ("--dev",)),
     (r"docs/examples/fastapi/", ("--dev",)),
     (r"docs/examples/(go|rust|node|java|chromium|libreoffice)/", ("--examples",)),
@@ -98,7 +99,10 @@ def program_path(name: str) -> str | None:
 
 
 def brings_packages(path: str) -> bool:
-    """Whether the file belongs to an example whose manifest installs what it imports."""
+    """Whether the file belongs to an example whose image or manifest installs what it imports."""
+    is_python_example = path.startswith("docs/examples/") and path.endswith(".py")
+    if is_python_example and re.search(r"^[^#\n]*\.pip_install\(", Path(ROOT, path).read_text(encoding="utf-8"), re.M):
+        return True
     manifest = Path(ROOT, path).with_name("skep.yaml")
     return manifest.exists() and re.search(r"^packages:", manifest.read_text(encoding="utf-8"), re.M) is not None
 
