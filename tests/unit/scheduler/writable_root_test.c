@@ -145,7 +145,7 @@ static void offers_come_from_the_nodes_that_a_namespace_may_use(void **state)
     agent_register(
         w, 2,
         &(struct node_register){.writable_root = true, .gvisor = "systrap", .python = "3.12"});
-    expect_offers(w, "", "writable_root=true gvisor=true python=3.12 gateway=");
+    expect_offers(w, "", "writable_root=true gvisor=true python=3.12 architecture=x86-64 gateway=");
     const struct command create = {.type = COMMAND_NAMESPACE_PUT,
                                    .by = "",
                                    .command_namespace_put = {.name = "lab", .owner = "one"}};
