@@ -166,7 +166,8 @@ enum quota_resource quota_exceeded(const struct function_state *f,
         reserved_against(f).instances == 0) {
         after = resources_add(after, request, -1);
     }
-    if (awaited_lacks_instance(f)) {
+    /* A victim may be one of those extra instances, and must not be subtracted twice. */
+    if (awaited_lacks_instance(f) && freed[HOLDING_STAYING].instances == 0) {
         after = resources_add(after, extra_of_callers(f), -1);
     }
     return lasting != QUOTA_RESOURCES ? lasting : first_exceeded(&n->quota, after, request);
