@@ -360,6 +360,23 @@ static void an_update_of_a_caller_leaves_its_callee_a_place(void **state)
     assert_non_null(running("child"));
 }
 
+static void a_callee_does_not_evict_an_extra_instance_in_vain(void **state)
+{
+    (void)state;
+    SIZED(6, "child");
+    SIZED(3, "parent", .min = 1, .calls = {{"child"}});
+    user_calls("parent", NULL);
+    SIZED(2, "job");
+    user_calls("job", NULL);
+    SIZED(3, "parent", 2, .min = 1, .calls = {{"child"}});
+    calls(attempt_on("parent", 1), "child");
+    settle_for(5000);
+    assert_int_equal(w->core->stats.instances_stopped, 0);
+    finish(running("job"));
+    settle_for(5000);
+    assert_non_null(running("child"));
+}
+
 /* ---- Stuck trees ---- */
 
 /* Returns the older parent. */
@@ -511,6 +528,7 @@ int main(void)
         TEST(a_first_parent_does_not_wait_for_a_long_job),
         TEST(an_update_of_callers_keeps_half_of_them_serving),
         TEST(an_update_of_a_caller_leaves_its_callee_a_place),
+        TEST(a_callee_does_not_evict_an_extra_instance_in_vain),
         TEST(the_newest_durable_parent_runs_again),
         TEST(the_newest_calling_parent_gets_the_error),
         TEST(a_root_behind_a_stuck_middle_is_stuck_too),
