@@ -314,7 +314,7 @@ class Colleague(PackageCase):
             "result": f"{job} --wait", "spawn": "shop/told --data 1", "sandbox list": "", "secret set": f"shop/told --file {app}",
             "node show": "n1", "token create": "ci --in shop", "volume put": f"shop/told {app}", "volume list": "--in shop",
             "volume ls": "shop/told", "volume get": "shop/told told2.py -", "volume delete": "shop/told --yes",
-            "function delete": "shop/told --yes",
+            "function delete": "shop/told --yes", "app list": "",
         }
         of_operators = {"dev", "invite"}
         advised = advised_commands(messages_of_the_package())
