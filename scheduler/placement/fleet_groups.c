@@ -120,6 +120,12 @@ static struct ask ask_of(struct tags *t, const struct function_spec *spec,
     read.files_digest = (struct bytes){0};
     read.warm = "";
     read.scale_buffer = 0;
+    read.ignore_errors = false;
+    read.build_context = "";
+    /* An agent must mount the layers of build steps, but never reads the steps themselves. */
+    struct step_spec plain_step = {0};
+    read.build_steps = &plain_step;
+    read.build_steps_count = spec->build_steps_count > 0 ? 1 : 0;
     spec_sizes_clear_optional(&read);
     struct ask a = {.shape = shape_of(t, spec),
                     .version = function_spec_need(&read).version,
