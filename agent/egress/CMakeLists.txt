@@ -1,6 +1,6 @@
 # Networks of instances: namespaces, veth pairs, nftables. Blocking work off the loop; the rules' text is pure.
 pkg_check_modules(libnftables REQUIRED libnftables) # for its header; the agent loads it on demand
-pkg_check_modules(libmnl REQUIRED IMPORTED_TARGET libmnl)
+pkg_check_modules(libmnl REQUIRED IMPORTED_TARGET GLOBAL libmnl) # The tests link the agent once more.
 skep_library(agent_egress
   SOURCES
     conntrack.c

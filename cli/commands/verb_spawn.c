@@ -171,7 +171,7 @@ static bool spawn_ask(struct client *c, const struct spawn *s, struct spawn_repl
 static int spawn_one(struct cli *cli, struct client *c, struct spawn *s, struct spawn_input *input)
 {
     int code = CLI_DONE;
-    struct spawn_reply r;
+    struct spawn_reply r = {0};
     struct errmsg msg = {.text = ""};
     const struct status sent = spawn_input_send(input, c, s, &msg);
     if (!status_is_ok(sent)) {

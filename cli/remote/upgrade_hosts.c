@@ -51,7 +51,7 @@ static void roles_add(const struct search *s, struct remote_host *h)
     }
 }
 
-static enum step_result unreachable(const struct search *s, struct remote_host *h)
+static enum step_result on_unreachable(const struct search *s, struct remote_host *h)
 {
     if (address_try(s, h)) {
         h->item.started = false;
@@ -71,7 +71,7 @@ static enum step_result step_examine(void *data, struct rolling_item *item)
     struct remote_host *h = remote_host_of(item);
     enum step_result result = remote_host_examine(h, s->packages->version);
     if (result != STEP_DONE) {
-        return result == STEP_FAILED && item->child.code == SSH_UNREACHABLE ? unreachable(s, h)
+        return result == STEP_FAILED && item->child.code == SSH_UNREACHABLE ? on_unreachable(s, h)
                                                                             : result;
     }
     const struct role_facts *f = &h->facts.roles[s->role];

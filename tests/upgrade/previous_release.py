@@ -45,7 +45,9 @@ def build() -> None:
     if not SOURCE.exists():
         extract()
     if not (BUILD / "build.ninja").exists():
+        # A newer compiler than Debian's has warnings that the release treats as errors.
         run("cmake", "--fresh", "-S", SOURCE, "--preset", "release",
+            "-DCMAKE_C_COMPILER=/usr/bin/gcc",
             advice="`deploy/install-deps.sh --previous` installs its libraries.")
     jobs = os.environ.get("CMAKE_BUILD_PARALLEL_LEVEL") or str(len(os.sched_getaffinity(0)))
     run("cmake", "--build", BUILD, "--parallel", jobs, "--target", *TARGETS)

@@ -11,6 +11,7 @@
 #include <pthread.h>
 #include <sched.h>
 #include <signal.h>
+#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -59,7 +60,8 @@ static int do_spin(const char *argument)
     (void)argument;
     printf("spinning\n");
     fflush(stdout);
-    for (volatile unsigned long i = 0;; i++) {
+    volatile bool spins = true;
+    while (spins) {
     }
     return 0;
 }

@@ -264,7 +264,7 @@ static void what_is_no_ring_is_not_opened(void **state)
 
 /* ---- Sealed rings ---- */
 
-static const struct logring_seal seal = {.key = "the key of this ring, 32 bytes..", .note = "note"};
+static struct logring_seal seal = {.note = "note"}; /* main() sets the key. */
 
 /* The writer and a locked reader of a sealed ring, in place of the fixture's plain ones. */
 static void seal_ring(void)
@@ -560,6 +560,7 @@ static void a_log_without_times_is_read(void **state)
 
 int main(void)
 {
+    memcpy(seal.key, "the key of this ring, 32 bytes..", sizeof seal.key);
     const struct CMUnitTest tests[] = {
         RING_TEST(a_reader_follows),
         RING_TEST(what_was_overwritten_is_counted),
