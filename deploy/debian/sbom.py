@@ -50,6 +50,7 @@ class Origin:
     source_version: str = ""
     notice: str = ""
     source_files: tuple[Path, ...] = ()  # of a library that Skep patches and compiles itself; they are shipped
+    is_compiler: bool = False  # the runtime library of a GCC that is not Debian's; its license asks for no notice
 
 
 Found = dict[tuple[Origin, str], set[str]]  # by package and linkage, the files that use it
@@ -148,7 +149,17 @@ class Build:
         return not path.is_relative_to(self.libraft_directory) and (path.is_relative_to(self.directory) or path.is_relative_to(self.sources))
 
     def origin(self, path: Path) -> Origin:
-        return self.libraft() if path.is_relative_to(self.libraft_directory) else origin(path, self.sysroot)
+        if path.is_relative_to(self.libraft_directory):
+            return self.libraft()
+        runtime_directory = self.compiler_runtime().parent
+        if path.resolve().is_relative_to(runtime_directory) and not owner(self.compiler_runtime(), HOST):
+            return Origin("gcc", runtime_directory.name, is_compiler=True)
+        return origin(path, self.sysroot)
+
+    @functools.cache
+    def compiler_runtime(self) -> Path:
+        """The path of libgcc.a. Its directory has GCC's version as its name, and also has GCC's headers and start files."""
+        return Path(run([self.settings["CMAKE_C_COMPILER"], "-print-libgcc-file-name"]).strip()).resolve()
 
     @functools.cache
     def libraft(self) -> Origin:
@@ -266,7 +277,9 @@ def component(package: Origin, linkage: str, files: Iterable[str], architecture:
     properties = [("skep:linkage", linkage), *(("skep:file", file) for file in sorted(files))]
     result: dict[str, object] = {"type": "library", "bom-ref": f"{linkage}:{package.name}", "name": package.name,
                                  "scope": "required" if package.version else "optional"}
-    if package.version and not package.source:
+    if package.is_compiler:
+        result.update(version=package.version, purl=f"pkg:generic/{package.name}@{package.version}")
+    elif package.version and not package.source:
         result.update(type="application" if package.name == "uv" else "library", version=package.version, purl=f"pkg:pypi/{package.name}@{package.version}")
     elif package.source_files:
         result.update(version=package.version, purl=purl("debian", package.source, package.source_version, arch="source", distro="debian-12"))
@@ -298,6 +311,8 @@ def document(package: str, found: Found, version: str, time: datetime.datetime, 
 def notices_write(docs: Path, inside: set[Origin]) -> None:
     (docs / "licenses").mkdir(exist_ok=True)
     for each in inside:
+        if each.is_compiler:
+            continue
         shutil.copyfile(each.notice, docs / "licenses" / each.name)
         for file in each.source_files:
             (docs / "licenses" / f"{each.name}-source").mkdir(exist_ok=True)

@@ -44,7 +44,9 @@ PEER_OBJECTS = re.compile(r"tests/bench/.*/(gearman_peer|queue_rabbitmq)\.c\.o$"
 # workstation from which you install a cluster needs ssh. Without xdg-open, you open the printed address yourself.
 OPTIONAL = {"sudo", "ssh", "micromamba", "node", "npm", "xdg-open", "libcuda.so.1", "libnvidia-ml.so.1"}
 # The base image's scripts download the first if the node lacks it, and write the second into an image.
-PROVIDED = {"cli/build/programs": {"mmdebstrap", "/usr/sbin/policy-rc.d"}}
+# The examples in other languages use the reader's own compilers.
+PROVIDED = {"cli/build/programs": {"mmdebstrap", "/usr/sbin/policy-rc.d"},
+            "docs/examples/go": {"go"}, "docs/examples/rust": {"rustc"}, "docs/examples/java": {"javac"}}
 
 COMMAND = re.compile(
     r"""(?:^|[;&|({`!]|\b(?:if|then|else|elif|while|until|do|exec|env|sudo|command\ -v|setsid|time)\b|"\$\{\w+\[@\]\}"
@@ -157,6 +159,15 @@ def headers(log: str) -> dict[tuple[str, ...], Uses]:
     return found
 
 
+def without_compiler_files(log: str) -> str:
+    """A GCC that is not Debian's brings its own headers and runtime libraries, in the directory above its lib/gcc."""
+    runtime = os.path.realpath(run(["gcc", "-print-libgcc-file-name"]).strip())
+    prefix = runtime.partition("/lib/gcc/")[0]
+    if prefix == "/usr":
+        return log
+    return "\n".join(line for line in log.splitlines() if not line.lstrip().startswith(f"{prefix}/lib/"))
+
+
 def libraries(build: str) -> Uses:
     """What the programs that are installed load: --run must have it."""
     found: Uses = {}
@@ -247,7 +258,7 @@ def main() -> None:
     if len(sys.argv) != 2 or not os.path.exists(os.path.join(sys.argv[1], "build.ninja")):
         sys.exit("usage: packages.py BUILD")
     build = sys.argv[1]
-    included = headers(run(["ninja", "-C", build, "-t", "deps"]))
+    included = headers(without_compiler_files(run(["ninja", "-C", build, "-t", "deps"])))
     checks: list[tuple[tuple[str, ...], Uses]] = [
         *included.items(),
         (("--run",), libraries(build)),

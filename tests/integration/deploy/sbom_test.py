@@ -41,7 +41,8 @@ class Sbom(unittest.TestCase):
             self.assertEqual(own["version"], run("dpkg-deb", "--field", self.debs[package], "Version").strip())
             self.assertCountEqual(document["dependencies"][0]["dependsOn"], {each["bom-ref"] for each in document["components"]})
             for each in document["components"]:
-                self.assertTrue(each["scope"] == "optional" or (each["version"] and each["purl"].startswith(("pkg:deb/debian/", "pkg:pypi/"))), each)
+                origins = ("pkg:deb/debian/", "pkg:pypi/", "pkg:generic/gcc@")
+                self.assertTrue(each["scope"] == "optional" or (each["version"] and each["purl"].startswith(origins)), each)
 
     def test_the_cli_brings_uv_with_its_notice_and_its_own_bill(self):
         version = self.components("skep", "included", "/usr/lib/skep/uv")["uv"]["version"]
