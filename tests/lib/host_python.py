@@ -8,6 +8,7 @@ from cluster import run
 
 INSTALL_SECONDS = 1800
 NO_TELEMETRY = {"HF_HUB_DISABLE_TELEMETRY": "1", "ORT_DISABLE_TELEMETRY": "1", "DO_NOT_TRACK": "1"}
+HUB_TIMEOUT = {"HF_HUB_ETAG_TIMEOUT": "86400"}  # The hub's client overflows with the decades that some machines set.
 CALL = "import json, sys, main; print(json.dumps(main.handle(json.loads(sys.argv[1]))))"
 
 
@@ -15,8 +16,8 @@ class HostPython:
     def __init__(self, cluster):
         self.uv, self.folder = Path(cluster.programs).resolve().parent / "lib/skep/uv", Path(cluster.folder, "host")
         self.python = self.folder / "bin/python"
-        self.environ = {**os.environ, **NO_TELEMETRY, "HF_HOME": str(self.folder / "hub"), "UV_CACHE_DIR": f"{self.folder}.cache",
-                        "TMPDIR": str(self.folder), "OMP_NUM_THREADS": "1"}  # as in an instance with the default CPU request
+        self.environ = {**os.environ, **NO_TELEMETRY, **HUB_TIMEOUT, "HF_HOME": str(self.folder / "hub"),
+                        "UV_CACHE_DIR": f"{self.folder}.cache", "TMPDIR": str(self.folder), "OMP_NUM_THREADS": "1"}  # as in an instance with the default CPU request
         self.run(self.uv, "venv", "--python", "/usr/bin/python3", self.folder)
 
     def run(self, *words, **options):

@@ -23,6 +23,7 @@ from posixpath import basename, dirname, splitext
 from typing import Any, NamedTuple
 
 PROGRESS_S = 5
+TIMEOUT_MAX_S = 86400
 DOWNLOADS_MAX = 8
 PIECE_BYTES = 1 << 20
 GIT_FILE_BYTES_MAX = 10 << 20  # The hub keeps a larger file outside git, and knows its SHA-256 digest.
@@ -329,9 +330,18 @@ def explain(error: BaseException, model: Model) -> str:
     return f"cannot download from the hub: {type(error).__name__}: {text}"
 
 
+def limit_timeouts() -> None:
+    """Users of slow mirrors set timeouts of decades, with which the hub's HTTP client overflows."""
+    for name in "HF_HUB_ETAG_TIMEOUT", "HF_HUB_DOWNLOAD_TIMEOUT":
+        seconds = os.environ.get(name, "")
+        if seconds.isdecimal() and int(seconds) > TIMEOUT_MAX_S:
+            os.environ[name] = str(TIMEOUT_MAX_S)
+
+
 def main(client: str, step: str, tree: str = "") -> None:
     sys.path.insert(0, client)
     os.umask(0o022)
+    limit_timeouts()
     os.environ.update(HF_HUB_DISABLE_TELEMETRY="1", HF_HUB_DISABLE_PROGRESS_BARS="1", HF_XET_CACHE=os.path.abspath("xet"))
     section = pathlib.Path("section")
     for model in map(Model, re.split(r"\n(?=\S)", section.read_text())):

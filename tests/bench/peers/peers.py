@@ -51,7 +51,7 @@ def prepare(model, build):
         for command in ([uv, "venv", "--clear", "--python", "/usr/bin/python3", venv],
                         [uv, "pip", "install", "--quiet", "--compile-bytecode", "--python", python, "-r", pins],
                         [python, "-c", DOWNLOAD, weights, *WEIGHTS[model]]):
-            subprocess.run(command, env={**os.environ, **ENVIRONMENT}, stdout=sys.stderr, check=True)
+            subprocess.run(command, env={**os.environ, **ENVIRONMENT, "HF_HUB_ETAG_TIMEOUT": "86400"}, stdout=sys.stderr, check=True)
         shutil.copy(pins, installed)
     return {"model": model, "venv": str(venv), "weights": str(weights), "environment": MODEL_ENVIRONMENT}
 

@@ -254,7 +254,7 @@ class Remote(BuilderCase):
         hub.commit("gated/model", {"model.safetensors": "licensed"})
         cluster.skep("namespace", "create", "other")
         self.mac.environ["HF_TOKEN"] = TOKEN
-        cluster.environ.update(HF_TOKEN=TOKEN, HF_ENDPOINT=f"http://{PUBLIC}")
+        cluster.environ.update(HF_TOKEN=TOKEN, HF_ENDPOINT=f"http://{PUBLIC}", HF_HUB_ETAG_TIMEOUT="1500000000")  # as some mirrors advise
         folder = self.project("gated", "{models: [gated/model]}", imports=READS)
         revision, said = self.remote(folder, "--build-env", "HF_TOKEN")
         self.assertEqual(self.value("gated", "files('gated/model')"), {"model.safetensors": "licensed"})
