@@ -52,8 +52,9 @@ class Page(unittest.TestCase):
 
     @classmethod
     def shell(cls, commands: str, code: int = 0) -> str:
-        """What the commands print; where they are to fail, what they say. The toolchains are Debian's, whatever else the machine has."""
-        environ = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "HOME": str(cls.top), "SKEP_CONTEXTS": str(cls.top / "contexts.yaml")}
+        """What the commands print; where they are to fail, what they say."""
+        environ = {"PATH": os.environ["PATH"], "HOME": str(cls.top), "SKEP_CONTEXTS": str(cls.top / "contexts.yaml"),
+                   "RUSTUP_HOME": os.environ.get("RUSTUP_HOME", str(Path.home() / ".rustup"))}
         done = subprocess.run(["bash", "-ec", commands_below("Other languages and large programs") + commands], cwd=cls.top, env=environ,
                               stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=DEADLINE_SECONDS, check=False)
         if done.returncode != code:

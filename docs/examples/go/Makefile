@@ -2,8 +2,8 @@
 SKEP_INCLUDE ?= /usr/local/include
 SKEP_LIB ?= /usr/local/lib
 
-words: main.go
-	CGO_CFLAGS="-O2 -I$(SKEP_INCLUDE)" CGO_LDFLAGS="-L$(SKEP_LIB)" go build -ldflags=-extldflags=-static -o $@ $<
+words: main.go go.mod
+	CGO_CFLAGS="-O2 -I$(SKEP_INCLUDE)" CGO_LDFLAGS="-L$(SKEP_LIB)" go build -buildvcs=false -ldflags=-extldflags=-static -o $@ .
 
 clean:
 	rm -f words

@@ -1,5 +1,5 @@
 Words.class: Words.java
-	javac $<
+	javac --release 25 $<
 
 clean:
 	rm -f *.class

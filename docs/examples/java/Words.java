@@ -1,10 +1,4 @@
-import java.io.BufferedInputStream;
-import java.io.DataInputStream;
-import java.io.DataOutputStream;
-import java.io.EOFException;
-import java.io.IOException;
-import java.nio.charset.StandardCharsets;
-import java.util.StringTokenizer;
+import module java.base;
 
 /** Counts the words of its input. The process stays; bridge.py says what it reads and writes. */
 public final class Words {

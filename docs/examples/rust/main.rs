@@ -1,6 +1,6 @@
 //! Counts the words of its input. The process stays, and libskep_runner calls `handle` for each invocation.
 
-use std::os::raw::{c_char, c_int, c_uint, c_void};
+use std::ffi::{c_char, c_int, c_uint, c_void};
 use std::{panic, process, ptr, slice};
 
 /// The function. It runs on as many concurrent threads as `scaling.concurrency` says.
@@ -32,21 +32,21 @@ struct Runner {
 }
 
 #[link(name = "skep_runner", kind = "static")]
-extern "C" {
+unsafe extern "C" {
     fn skep_run(runner: *const Runner) -> c_int;
     fn skep_write(call: *mut Call, data: *const u8, size: usize) -> c_int;
     fn skep_fail(call: *mut Call, format: *const c_char, ...) -> c_int;
 }
 
 unsafe extern "C" fn handle(call: *mut Call) -> c_int {
-    let input = match (*call).input_size {
+    let input = match unsafe { (*call).input_size } {
         0 => &[],
-        size => slice::from_raw_parts((*call).input, size),
+        size => unsafe { slice::from_raw_parts((*call).input, size) },
     };
     // A panic must not unwind into C. Its message goes to the log.
     match panic::catch_unwind(|| answer(input)).unwrap_or_else(|_| Err("the function panicked".into())) {
-        Ok(output) => skep_write(call, output.as_ptr(), output.len()),
-        Err(text) => skep_fail(call, b"%.*s\0".as_ptr().cast(), text.len() as c_int, text.as_ptr()),
+        Ok(output) => unsafe { skep_write(call, output.as_ptr(), output.len()) },
+        Err(text) => unsafe { skep_fail(call, c"%.*s".as_ptr(), text.len() as c_int, text.as_ptr()) },
     }
 }
 
