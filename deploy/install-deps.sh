@@ -6,7 +6,7 @@
 #   deploy/install-deps.sh --dev       also to lint, test and fuzz
 #   deploy/install-deps.sh --gvisor    also runsc, for functions with isolation: gvisor
 #   deploy/install-deps.sh --bench     also the systems and runtimes that tests/bench works with
-#   deploy/install-deps.sh --examples  also the languages and programs of docs/guides/other-languages.md
+#   deploy/install-deps.sh --examples  also the large programs of docs/guides/other-languages.md
 #   deploy/install-deps.sh --ec2       also aws and moto, an imitation of EC2, to test the EC2 provider; and the glibc of Amazon Linux
 #   deploy/install-deps.sh --s3        also SeaweedFS, an S3 server, to test backups
 #   deploy/install-deps.sh --web       also npm's Express, to test web functions
@@ -168,7 +168,7 @@ bench_packages=(
     nginx nghttp2-client etcd-server etcd-client redis-server beanstalkd rabbitmq-server librabbitmq-dev
     nodejs golang-go default-jdk-headless
 )
-examples_packages=(golang-go rustc nodejs default-jdk-headless chromium libreoffice-writer-nogui fonts-dejavu-core)
+examples_packages=(chromium libreoffice-writer-nogui fonts-dejavu-core)
 
 packages=("${run_packages[@]}")
 ! $with_build || packages+=("${build_packages[@]}")
@@ -335,13 +335,13 @@ keep_wheels() {
 }
 ! $with_build || keep_wheels "$cache/skep-wheels" "$(uname -m)"
 
-# Lint and tests need ruff, pyright and a current mypy, which Debian lacks. tests/lint/tool.sh runs them.
+# Lint and tests need ruff, pyright and a current mypy, which Debian lacks, and jsonschema for a Python that is not Debian's.
 tool_pins=$(dirname "${BASH_SOURCE[0]}")/python-tools.txt
 install_python_tools() {
     local scratch status=0
     can_be_root && scratch=$(mktemp -d) || return
-    need_root "ruff, mypy and pyright in $cache/skep-python-tools"
-    echo "install-deps: installing ruff, mypy and pyright into $cache/skep-python-tools"
+    need_root "the Python tools in $cache/skep-python-tools"
+    echo "install-deps: installing the Python tools into $cache/skep-python-tools"
     pip3 install --quiet --requirement "$tool_pins" --target "$scratch" </dev/null &&
         chmod 755 "$scratch" &&
         "${as_root[@]}" rm -rf "$cache/skep-python-tools" &&
@@ -351,7 +351,7 @@ install_python_tools() {
     return "$status"
 }
 if $with_dev && ! cmp -s "$tool_pins" "$cache/skep-python-tools/python-tools.txt"; then
-    install_python_tools || echo "install-deps: warning: could not install ruff, mypy and pyright; lint will fail" >&2
+    install_python_tools || echo "install-deps: warning: could not install the Python tools; lint and some tests will fail" >&2
 fi
 
 # tests/vm runs Debian's own kernel; installing it would change how this machine boots. linux-image-ARCHITECTURE has the kernel's version and

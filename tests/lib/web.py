@@ -11,14 +11,18 @@ import re
 import socket
 import ssl
 import struct
+import sys
 import threading
 import time
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
-import jsonschema
-
 from cluster import COMMAND_SECONDS
+
+# Only Debian's Python sees Debian's jsonschema. Any other Python gets the copy of deploy/python-tools.txt.
+sys.path.append(os.path.join(os.environ.get("SKEP_DEPS_CACHE", "/var/cache"), "skep-python-tools"))
+
+import jsonschema  # noqa: E402
 
 PROTO = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "proto", "skep.proto")
 

@@ -31,7 +31,7 @@ _PIP = (
     "-m pip install --no-cache-dir --disable-pip-version-check"
 )
 # The version is fixed, since uv's variables and reports change between versions.
-GET_UV = f"{_PIP} --quiet --target /opt/uv uv==0.14.0"
+GET_UV = f"{_PIP} --quiet --target /opt/uv uv==0.14.1"
 GET_MISSING_UV = f"[ -x {_UV} ] || {GET_UV}"
 _REQUIREMENTS_FILE = "/tmp/requirements.txt"
 _PINS_FILE = "/tmp/pins.txt"
