@@ -33,6 +33,7 @@ from collections.abc import Callable
 from typing import TypeVar
 
 from disk import vault_of
+from search_path import has_only_loopback, without_micromamba
 
 Answer = TypeVar("Answer")
 
@@ -250,6 +251,8 @@ class Cluster:
         self.data = os.path.join(self.folder, "data")
         self.contexts = os.path.join(self.folder, "config", "contexts.yaml")
         self.environ = {**os.environ, "SKEP_CONTEXTS": self.contexts}
+        if has_only_loopback():
+            self.environ["PATH"] = without_micromamba(os.environ["PATH"])
         self.stop_seconds = COMMAND_SECONDS  # deleting many GiB of layers takes longer
         self.instances_seen = set()
         self.programs_of = {}  # of daemons that are started from another folder
@@ -392,7 +395,8 @@ class Cluster:
         options.setdefault("env", self.environ)
         result = run([os.path.join(self.programs, "skep"), *args], timeout=timeout, **options)
         if check and result.returncode != DONE:
-            raise AssertionError(f"skep {' '.join(map(str, args))[:200]}: {result.returncode}: {result.stderr.decode()}")
+            said = result.stderr if options.get("text") else result.stderr.decode()
+            raise AssertionError(f"skep {' '.join(map(str, args))[:200]}: {result.returncode}: {said}")
         return result
 
     def start_skep(self, *args, **options):

@@ -4,6 +4,7 @@
 
 As with Type=notify, `start` returns when the daemon has sent READY=1, and fails if it exits first. ROOT/UNIT.pid, UNIT.log and
 UNIT.enabled hold the state. Units other than the three daemons are accepted and ignored.
+Run it with Debian's Python, since portable builds of Python lack os.pidfd_open.
 """
 
 import contextlib

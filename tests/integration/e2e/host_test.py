@@ -3,7 +3,6 @@
 import json
 import os
 import shutil
-import sys
 import tempfile
 import unittest
 from pathlib import Path
@@ -28,7 +27,7 @@ class HostsCase(unittest.TestCase):
     def host(self, name):
         root = self.folder / name
         (root / "etc/skep").mkdir(parents=True)
-        (root / "systemctl").write_text(f'#!/bin/sh\nexec {sys.executable} -IS {Path(cluster.__file__).with_name("fake_systemctl.py")} "$@"\n')
+        (root / "systemctl").write_text(f'#!/bin/sh\nexec /usr/bin/python3 -IS {Path(cluster.__file__).with_name("fake_systemctl.py")} "$@"\n')
         (root / "systemctl").chmod(0o755)
         self.addCleanup(self.power_off, root)
         return root

@@ -6,7 +6,6 @@ import os
 import re
 import shutil
 import ssl
-import sys
 import tempfile
 import unittest
 from pathlib import Path
@@ -50,7 +49,7 @@ class ReplaceCa(unittest.TestCase):
         script(self.home / "bin/ssh", SSH)
         script(self.home / "bin/sudo", SUDO.format(node=f"host{os.getpid()}", **self.ports))
         for host in HOSTS:
-            script(self.home / host / "systemctl", f'exec {sys.executable} -IS {Path(cluster.__file__).with_name("fake_systemctl.py")} "$@"')
+            script(self.home / host / "systemctl", f'exec /usr/bin/python3 -IS {Path(cluster.__file__).with_name("fake_systemctl.py")} "$@"')
             (self.home / host / "etc/skep").mkdir(parents=True)
         self.addCleanup(self.power_off)
 
