@@ -235,6 +235,14 @@ static bool process_1_shares(void)
     return clock_comes_with_exec();
 }
 
+/* With shared memory, both processes would allocate their frames from the same fake stack of
+ * AddressSanitizer, and free each other's frames. */
+const char *sanitizer_options(void) __asm__("__asan_default_options");
+const char *sanitizer_options(void)
+{
+    return "detect_stack_use_after_return=0";
+}
+
 /* Process 1 begins in the sentry's memory, which costs a twentieth of memory of its own, and leaves
  * it when it becomes the program. They take turns: one waits for the other, or for skep-cell,
  * whenever the other does more than a system call that cannot fail.
