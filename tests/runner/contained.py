@@ -92,7 +92,9 @@ def main():
     mounts_before = mounts()
     # Ctrl-C reaches the command too; this process stays to clean up after it. The command would inherit SIG_IGN, but not a handler.
     signal.signal(signal.SIGINT, lambda *_: None)
-    child = subprocess.Popen(command, stdin=subprocess.DEVNULL, env={**os.environ, "TMPDIR": scratch})
+    # npm would leave Node's compile cache in TMPDIR.
+    environ = {**os.environ, "TMPDIR": scratch, "NODE_DISABLE_COMPILE_CACHE": "1"}
+    child = subprocess.Popen(command, stdin=subprocess.DEVNULL, env=environ)
     # If the caller is killed, its tests must not run on beside those of the next run.
     signal.signal(signal.SIGTERM, lambda *_: os.kill(child.pid, signal.SIGKILL))
     ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGTERM, 0, 0, 0)
