@@ -112,8 +112,9 @@ def origin(path: Path, sysroot: Path) -> Origin:
 
 @functools.cache
 def shared_libraries(root: Path) -> dict[str, Path]:
+    """Those in Debian's directories. Another compiler may have put its own libgcc_s before them, which users' machines lack."""
     listing = run(["ldconfig", "-p", "-C", str(root / "etc/ld.so.cache")])
-    return {name: root / path for name, path in reversed(re.findall(r"^\t(\S+) .* => /(\S+)$", listing, re.M))}
+    return {name: root / path for name, path in reversed(re.findall(r"^\t(\S+) .* => /((?:usr/)?lib\S+)$", listing, re.M))}
 
 
 def library_origin(soname: str, linkage: str, root: Path) -> Origin:
