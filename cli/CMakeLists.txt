@@ -1,3 +1,5 @@
+skep_omit_unwind_tables()
+
 add_subdirectory(load)
 add_subdirectory(image)
 add_subdirectory(exercise/probe)

@@ -1,3 +1,5 @@
+skep_omit_unwind_tables()
+
 add_subdirectory(state)
 add_subdirectory(placement)
 add_subdirectory(core)

@@ -1,3 +1,5 @@
+skep_omit_unwind_tables()
+
 # Real libraft under a virtual clock.
 skep_library(sim_raft
   SOURCES
