@@ -37,9 +37,10 @@ class Libraries(ClusterCase):
         cls.programs = cls.folder / "python/bin"
         cls.cluster.environ["XDG_CACHE_HOME"] = str(cls.folder / "cache")
         uv = pathlib.Path(cls.cluster.programs).resolve().parent / "lib/skep/uv"
+        environ = {**cls.cluster.environ, "TMPDIR": cls.cluster.folder}  # uv leaves a lock file there.
         for words in (["micromamba", "create", "-y", "-r", cls.folder / "mamba", "-p", cls.programs.parent, "-c", "conda-forge", "python=3.13"],
                       [uv, "pip", "install", "--python", cls.programs / "python", "--only-binary=:all:", "--constraints", CONSTRAINTS, *PACKAGES]):
-            done = run(words, timeout=INSTALL_SECONDS, env=cls.cluster.environ, text=True)
+            done = run(words, timeout=INSTALL_SECONDS, env=environ, text=True)
             if done.returncode != 0:
                 raise AssertionError(done.stderr)
 
