@@ -55,7 +55,8 @@ emulate_snapshot_tests() {
     fi
     mapfile -t targets < <(printf 'snapshot_%s_test\n' "$@")
     cross_build "${targets[@]}"
-    [ -d "$build/numpy" ] || pip3 install --quiet --only-binary :all: --platform manylinux2014_aarch64 --target "$build/numpy" numpy==1.26.4
+    [ -d "$build/numpy" ] ||
+        /usr/bin/python3 -m pip install --quiet --only-binary :all: --platform manylinux2014_aarch64 --target "$build/numpy" numpy==1.26.4
     emulate "${options[@]}" "$top/tests/arm64/snapshots.sh" "$@"
 }
 
