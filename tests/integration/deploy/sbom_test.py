@@ -87,6 +87,8 @@ class Sbom(unittest.TestCase):
         for package in PACKAGES[:3]:
             used = run("dpkg-deb", "--field", self.debs[package], "Built-Using")
             for name, each in self.components(package, "compiled-in").items():
+                if each["purl"].startswith("pkg:generic/gcc@"):
+                    continue  # Built-Using names only Debian's sources, and the license of GCC's runtime asks for no notice.
                 source, = (p["value"] for p in each["properties"] if p["name"] == "skep:source")
                 self.assertIn("{} (= {})".format(*source.split()), used)
                 self.assertTrue((self.scratch / package / f"usr/share/doc/{package}/licenses/{name}").read_text())

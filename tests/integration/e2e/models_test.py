@@ -4,7 +4,6 @@ import functools
 import os
 import pathlib
 import re
-import sys
 import tempfile
 import unittest
 
@@ -212,7 +211,8 @@ class Remote(BuilderCase):
     @classmethod
     def setUpClass(cls) -> None:
         wheels = pathlib.Path(unittest.enterModuleContext(tempfile.TemporaryDirectory()))
-        done = run([sys.executable, "-m", "pip", "download", "--no-cache-dir", "--dest", wheels, "huggingface_hub<3"], timeout=BUILD_SECONDS)
+        # The wheels are for the builder's Python, which is the node's.
+        done = run(["/usr/bin/python3", "-m", "pip", "download", "--no-cache-dir", "--dest", wheels, "huggingface_hub<3"], timeout=BUILD_SECONDS)
         assert done.returncode == 0, done.stderr
         super().setUpClass()
         for wheel in wheels.iterdir():
