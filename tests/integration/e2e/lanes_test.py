@@ -41,8 +41,12 @@ class Chain(ClusterCase):
     SCHEDULERS, AGENTS, GPUS = 1, 11, 1
 
     def large_files(self, node, suffix):
-        paths = glob.glob(f"{self.cluster.vault(node)}/images/*.{suffix}")
-        return [path for path in paths if os.path.getsize(path) > WEIGHTS_MIB * MIB]
+        large = []
+        for path in glob.glob(f"{self.cluster.vault(node)}/images/*.{suffix}"):
+            with contextlib.suppress(FileNotFoundError):  # The fetch of a small layer has ended meanwhile.
+                if os.path.getsize(path) > WEIGHTS_MIB * MIB:
+                    large.append(path)
+        return large
 
     def ready_nodes(self):
         return {row["node"] for row in self.cluster.ps("model") if row["state"] == "ready"}
