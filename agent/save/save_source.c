@@ -24,6 +24,11 @@ const char *save_source_function(const struct instance_table *t, struct id128 in
                : NULL;
 }
 
+bool save_source_has_started(const struct instance_table *t, struct id128 instance)
+{
+    return instance_table_runner_pid(t, instance) != 0;
+}
+
 /* *out is -1 if the supervisor has no such descriptor. */
 static struct status kept_open(const struct save_source *s, int number, int *out,
                                struct errmsg *msg)

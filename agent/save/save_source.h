@@ -20,8 +20,11 @@ struct save_source {
 
 /* The function of a held instance that is running and was not told to stop, or NULL. */
 const char *save_source_function(const struct instance_table *t, struct id128 instance);
-/* For such an instance. UNSUPPORTED says why it has nothing to save. INVALID, NOT_FOUND, IO. The
- * caller closes `out`, also after a failure. */
+/* Whether the cell of such an instance has reported its first process. On a busy node, the runner
+ * can be ready before that. */
+bool save_source_has_started(const struct instance_table *t, struct id128 instance);
+/* For an instance that has started. UNSUPPORTED says why it has nothing to save. INVALID,
+ * NOT_FOUND, IO. The caller closes `out`, also after a failure. */
 NODISCARD struct status save_source_open(const struct instance_table *t,
                                          const struct save_order *order, struct save_source *out,
                                          struct errmsg *msg);

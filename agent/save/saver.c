@@ -148,9 +148,12 @@ static struct status pack_step(struct save *v, uint64_t now_ms)
     if (v->state == SAVE_QUEUED && now_ms >= v->retry_ms && may_pack(v)) {
         TRY(space_reserve(v, now_ms));
     }
-    return v->state == SAVE_RESERVED && !image_draft_must_wait(v->saver->config.images)
-               ? pack_start(v)
-               : status_ok();
+    const struct saver_config *c = &v->saver->config;
+    if (v->state != SAVE_RESERVED || image_draft_must_wait(c->images) ||
+        !save_source_has_started(c->instances, v->order.instance)) {
+        return status_ok();
+    }
+    return pack_start(v);
 }
 
 /* ---- Uploading ---- */

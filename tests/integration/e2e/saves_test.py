@@ -1,11 +1,13 @@
 """What a saved sandbox keeps: in a cell, under gVisor, over many generations, and across faults."""
 
+import os
 import pathlib
 import re
 import shutil
+import signal
 import subprocess
 import unittest
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 
 import ordinary_test
 from cluster import wait_for
@@ -129,6 +131,25 @@ class Saves(SandboxCase):
             self.assertEqual(output(box, "cksum /large"), checksum)
         with function.sandbox(saved="large") as box:
             self.assertEqual(output(box, "cksum /large"), checksum)
+
+    def test_a_save_waits_until_the_cell_has_reported_its_start(self) -> None:
+        cluster, function = self.cluster, self.client.function("box")
+        with function.sandbox() as box, ThreadPoolExecutor() as pool:
+            output(box, "echo early >/file")
+            node = next(row["node"] for row in cluster.ps("box") if row["instance"] == box.instance)
+            supervisor = cluster.cell_pid(node, box.instance)
+            # The next agent process adopts the cell, and gets no report from a stopped supervisor.
+            os.kill(supervisor, signal.SIGSTOP)
+            try:
+                cluster.kill(node)
+                cluster.restart(node)
+                saving = pool.submit(box.save, "early")
+                wait([saving], timeout=3)
+            finally:
+                os.kill(supervisor, signal.SIGCONT)
+            saving.result()
+        with function.sandbox(saved="early") as box:
+            self.assertEqual(output(box, "cat /file"), "early\n")
 
 
 class WithoutRoot(unittest.TestCase):
