@@ -40,6 +40,16 @@ class Images(python_apps_test.AppCase):
         lock.write_text(re.sub("six==.*", "six==1.15.0", locks[lock]))
         self.assertEqual(self.skep("run", "packages.py::replace", timeout=BUILD_SECONDS).stdout, "1.15.0 1.14.0\n")
 
+    def test_a_failed_resolution_names_the_keyword_for_another_python(self):
+        for arguments, has_advice in ("", True), ("python_version='3.11'", False):
+            (self.folder / "unbuilt.py").write_text(
+                f"import skep\nimage = skep.Image.debian_slim({arguments}).pip_install('six==0.0.0')\n"
+                "app = skep.App('unbuilt', image=image)\n@app.function()\ndef f(): pass\n")
+            done = self.skep("deploy", "unbuilt.py", check=False, timeout=BUILD_SECONDS)
+            self.assertNotEqual(done.returncode, 0)
+            advice = re.search(r"unbuilt.py:2: the image has Python 3\.\d+; .*python_version=", done.stderr)
+            self.assertEqual(bool(advice), has_advice, done.stderr)
+
     def test_endpoints_share_an_instance_with_methods(self):
         self.assertIn("PASS\n", self.skep("run", "endpoints.py", timeout=BUILD_SECONDS).stdout)
         self.assertEqual(len(list((self.folder / "endpoints.skep-locks").glob("pip-*.lock"))), 1)

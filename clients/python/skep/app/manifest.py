@@ -290,24 +290,45 @@ class Plan:
     def _has_lock(self, stem: str) -> bool:
         return any(self.stage.glob(f"*{stem}{cluster.lock_ending()}"))
 
-    def give_up_layers(self, only_function: str | None = None) -> bool:
-        """After a failed deploy: whether build steps may succeed where package layers have not.
+    def _first_without_lock(self, only_function: str | None) -> tuple[int, bool] | None:
+        """After a failed deploy: the key of the first image whose Python packages have no lock.
 
-        If so, a new Plan with this plan's `failed_layers` uses build steps for that image. A layer
-        that was built has a lock file, whose name may begin with a function's. The deploy has not
-        got past the first image that lacks a lock file.
+        Packages that were resolved have a lock file, whose name may begin with a function's. The
+        deploy has not got past the first image that lacks a lock file.
         """
         names = [only_function] if only_function else self._in_build_order(self.functions, set())
         for name in names:
-            image_id, on_node = self._image_of[name]
-            built = self._images[image_id, on_node]
-            if all(self._has_lock(stem) for stem in built.python_locks):
-                continue
-            if not built.plan.has_layers or not built.plan.layers_may_fail():
-                return False
-            self.failed_layers[image_id] = built.plan.reason_after_failed_layers()
-            return True
-        return False
+            key = self._image_of[name]
+            if not all(self._has_lock(stem) for stem in self._images[key].python_locks):
+                return key
+        return None
+
+    def give_up_layers(self, only_function: str | None = None) -> bool:
+        """After a failed deploy: whether build steps may succeed where package layers have not.
+
+        If so, a new Plan with this plan's `failed_layers` uses build steps for that image.
+        """
+        key = self._first_without_lock(only_function)
+        if key is None:
+            return False
+        plan = self._images[key].plan
+        if not plan.has_layers or not plan.layers_may_fail():
+            return False
+        image_id, _ = key
+        self.failed_layers[image_id] = plan.reason_after_failed_layers()
+        return True
+
+    def suggest_python_version(self, only_function: str | None = None) -> None:
+        """After a failed deploy. Many packages get builds for a new Python only months later."""
+        key = self._first_without_lock(only_function)
+        if key is None:
+            return
+        plan = self._images[key].plan
+        if plan.base.kind == "debian" and not plan.base.options["python"]:
+            place.note(
+                f"{plan.base.at}: the image has Python {plan.python}; if a package has no build "
+                "for that version, choose another with python_version="
+            )
 
     def can_keep_layers(self) -> bool:
         """After the failed deploy of a sandbox: whether `keeps_layers` would change its plan.

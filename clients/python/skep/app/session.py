@@ -333,7 +333,10 @@ class _Sender:
                     self.deploy(plan, only, is_early=bool(early))
                 except deploy_tool.DeployFailed:
                     may_resolve = not self.choices.is_plan and not self.choices.is_locked
-                    if not may_resolve or not plan.give_up_layers(only):
+                    if not may_resolve:
+                        raise
+                    if not plan.give_up_layers(only):
+                        plan.suggest_python_version(only)
                         raise
                     continue
 
