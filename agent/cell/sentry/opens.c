@@ -1,5 +1,6 @@
 /* Opens for reading with O_NONBLOCK, and all of openat2, whose flags the filter cannot see. Such an
- * open would fail on a lease of live_files.h, so the sentry wakes that file first.
+ * open would fail on a lease of live_files.h, so the sentry wakes that file first. The filter
+ * exempts `grep -r`: its open fails with EAGAIN, and the lease's signal wakes the file.
  *
  * The kernel then does the call as if it were native. The path is only a hint: a process that
  * changes it meanwhile gains nothing. */

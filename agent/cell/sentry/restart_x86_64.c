@@ -154,7 +154,7 @@ static bool names_live_file(const struct call *c, greg_t address)
 
 enum { LARGE_FILE = 0100000 }; /* O_LARGEFILE, which musl adds to each open */
 
-/* The filter's own condition (open_rules). */
+/* The flags of all opens that the filter may send to the sentry (open_rules). */
 static bool are_mediated_flags(greg_t flags)
 {
     return (flags & (O_NONBLOCK | O_ACCMODE | O_DIRECTORY)) == O_NONBLOCK;

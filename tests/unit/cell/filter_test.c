@@ -252,6 +252,16 @@ static void only_a_nonblocking_read_of_a_file_goes_to_the_sentry(void **state)
     assert_int_equal(ask(SYS_openat, 1, 1, O_NONBLOCK | O_NOFOLLOW), TO_SENTRY);
 }
 
+static void the_opens_of_a_recursive_search_are_native(void **state)
+{
+    (void)state;
+    const uint64_t flags = O_NONBLOCK | O_NOFOLLOW | O_NOCTTY;
+    assert_int_equal(ask(SYS_openat, 5, 1, flags), ALLOWED);
+    assert_int_equal(ask(SYS_openat, 5, 1, flags | O_CLOEXEC), TO_SENTRY);
+    assert_int_equal(ask(SYS_openat, (uint32_t)AT_FDCWD, 1, flags), TO_SENTRY);
+    assert_int_equal(ask(SYS_openat, (uint64_t)AT_FDCWD, 1, flags), TO_SENTRY);
+}
+
 static void no_device_is_created(void **state)
 {
     (void)state;
@@ -697,6 +707,7 @@ int main(void)
         cmocka_unit_test(the_sentry_may_not_do_more_than_it_does),
         cmocka_unit_test(another_architecture_is_killed),
         cmocka_unit_test(only_a_nonblocking_read_of_a_file_goes_to_the_sentry),
+        cmocka_unit_test(the_opens_of_a_recursive_search_are_native),
         cmocka_unit_test(no_device_is_created),
         cmocka_unit_test(the_kernel_decides_about_dropping_root),
         ARCH_TESTS,

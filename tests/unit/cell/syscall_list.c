@@ -59,7 +59,8 @@ int main(void)
                 "[The sentry](../concepts/sandbox.md#the-sentry) answers these calls. `setsockopt` "
                 "is native for the usual options, except SO_LINGER.\n"
                 "The kernel runs every open, but the sentry sees `openat2`, and reads with "
-                "O_NONBLOCK, first.");
+                "O_NONBLOCK, first.\n"
+                "It does not see those of `grep -r`, which can fail with EAGAIN in `/proc`.");
     print_class(SYSCALL_REFUSED,
                 "The sentry refuses these calls with the error in parentheses, and logs the first "
                 "refusal in the cell's log.\n"
