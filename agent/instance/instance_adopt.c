@@ -246,7 +246,7 @@ struct status instance_table_adopt(struct instance_table *t,
             instance_find(t, id) != NULL) {
             continue;
         }
-        struct errmsg why = {{0}};
+        struct errmsg why = {.text = "its cell has ended"};
         if (!instance_adopt(t, id, a, &why)) {
             LOG_INFO("cannot adopt an instance of the previous agent process",
                      LOG_STR("instance", e->d_name), LOG_STR("why", why.text));
