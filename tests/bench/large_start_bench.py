@@ -13,6 +13,7 @@ The floor is the slower of two steps that no restore can avoid: a direct read of
 """
 import argparse
 import concurrent.futures
+import ctypes
 import glob
 import mmap
 import os
@@ -82,7 +83,8 @@ def fill_floor_ms(size: int, pause: float) -> float:
     """A virtual machine returns free memory to its host after a while. The pauses let the floor and the start both pay for fresh pages."""
     data = os.urandom(BLOCK)
     time.sleep(pause)  # lint: allow sleep-in-test: the host takes the free memory meanwhile
-    with open(os.memfd_create("floor"), "wb") as f:
+    memory_file = ctypes.CDLL(None).memfd_create(b"floor", 0)  # Portable builds of Python lack os.memfd_create.
+    with open(memory_file, "wb") as f:
         def fill(thread: int) -> None:
             for offset in range(thread * BLOCK, size, 2 * BLOCK):
                 os.pwrite(f.fileno(), data, offset)

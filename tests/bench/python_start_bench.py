@@ -20,6 +20,7 @@ from pathlib import Path
 
 import benchlib
 import instructions_bench
+from search_path import without_micromamba
 
 ROOT = Path(__file__).resolve().parents[2]
 BASELINE = "c5e2ee9e3c4c851be5906e634247ef9585c630c9"  # release 0.2.0
@@ -85,6 +86,8 @@ def measure_app(build: str, runs: int) -> bool:
     handler_ms, app_ms = [], []
     with benchlib.Cluster(build, schedulers=1) as dev:
         dev.environ.update(PYTHONPATH=str(ROOT / LIBRARY), XDG_CACHE_HOME=f"{dev.folder}/cache")
+        # With micromamba, the App would get this program's version of Python, and the handler the node's.
+        dev.environ["PATH"] = without_micromamba(dev.environ["PATH"])
         program = Path(dev.folder, "bench.py")
         program.write_text(APP)
         dev.skep("deploy", program)

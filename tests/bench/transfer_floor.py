@@ -2,6 +2,7 @@
 import concurrent.futures
 import dataclasses
 import hashlib
+import multiprocessing
 import os
 import resource
 import socket
@@ -72,7 +73,8 @@ def measure(path: str, scratch: str) -> Floor:
     key, copy = os.path.join(scratch, "floor.pem"), os.path.join(scratch, "floor.copy")
     benchlib.run(["openssl", "req", "-x509", "-newkey", "ed25519", "-noenc", "-subj", "/CN=floor", "-keyout", key, "-out", key])
     rounds = []
-    with concurrent.futures.ProcessPoolExecutor(2) as pool, socket.create_server(("127.0.0.1", 0)) as listener:
+    context = multiprocessing.get_context("fork")  # The other methods leave helper processes running.
+    with concurrent.futures.ProcessPoolExecutor(2, context) as pool, socket.create_server(("127.0.0.1", 0)) as listener:
         pool.submit(os.getpid).result()  # The workers start now, and so inherit no connection.
         for _ in range(ROUNDS):
             with socket.create_connection(listener.getsockname()) as near:
