@@ -45,6 +45,12 @@ BUILD_SYSTEM = '[build-system]\nrequires = []\nbuild-backend = "backend"\nbacken
 ENCODINGS = {"CRLF": "utf-8", "a byte order mark": "utf-8-sig", "UTF-16": "utf-16"}
 
 
+def node_python_version() -> str:
+    """The nodes run Debian's Python, which need not be that of the tests."""
+    program = "import sys; print('%d.%d' % sys.version_info[:2])"
+    return subprocess.check_output(["/usr/bin/python3", "-c", program], text=True).strip()
+
+
 def write_library(folder, name, version):
     """A package in a directory. Its module has VERSION."""
     write_files(folder, {"backend.py": BACKEND, "source.txt": f"VERSION = '{version}'\n",

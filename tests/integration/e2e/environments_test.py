@@ -3,12 +3,11 @@
 import hashlib
 import os
 import pathlib
-import sys
 
 from cluster import FAILED, USAGE, free_ports
-from projects import ProjectCase, write_files, write_wheel
+from projects import ProjectCase, node_python_version, write_files, write_wheel
 
-RUNNING = "%d.%d" % sys.version_info[:2]
+RUNNING = node_python_version()
 HELPER = "output(sys.executable, *subprocess._args_from_interpreter_flags(), '-c', 'import base; print(base.VERSION)')"
 
 

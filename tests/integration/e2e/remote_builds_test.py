@@ -6,7 +6,6 @@ import os
 import pathlib
 import re
 import shutil
-import sys
 import tempfile
 
 from builders import BUILD_SECONDS, BuilderCase
@@ -14,7 +13,7 @@ from cluster import DENIED, FAILED, USAGE, wait_for
 from debian_images import directory, layer_of
 from image_test import root_files, tar_of, write_layout
 from mirrors import PRIVATE, PUBLIC
-from projects import BACKEND, BUILD_SYSTEM, publish_repository, write_files, write_library, write_wheel
+from projects import BACKEND, BUILD_SYSTEM, node_python_version, publish_repository, write_files, write_library, write_wheel
 
 SKOPEO = "/var/cache/skep-registry/usr/bin/skopeo"
 # conda's Python is the node's, which can be told apart by this variable. Like a real one, it writes bytecode when micromamba asks its pip.
@@ -28,7 +27,7 @@ class Packages(BuilderCase):
         if not shutil.which("micromamba", path="/usr/local/bin:/usr/bin"):
             self.skipTest("no micromamba")
         self.mirrors.add_npm("left", "1.2.3")
-        self.mirrors.add_conda({"python": ("3.%d.0" % sys.version_info[1], {"bin/python3": CONDA_PYTHON, "bin/python": CONDA_PYTHON}),
+        self.mirrors.add_conda({"python": (f"{node_python_version()}.0", {"bin/python3": CONDA_PYTHON, "bin/python": CONDA_PYTHON}),
                                 "pip": ("23.0", {"share/pip": ""}), "tables": ("2.0", {"share/tables": "rows"})})
         environment = f"channels: ['http://{PUBLIC}/conda', nodefaults]\ndependencies: [tables, {{pip: [top]}}]\n"
         folder = self.project("all", "{conda: environment.yml, npm: package.json}", imports="import top", files={
