@@ -125,7 +125,7 @@ class Ports(RoutesCase):
         deployed = laptop.skep("deploy", self.folder / "code/closed", "--no-wait").stdout.decode()
         self.assertIn(f"url: https://localhost:{self.closed}/\n", deployed)
         (laptop.folder / "single.py").write_text(ONE_FILE)
-        port = int(re.search(rb"https://localhost:(\d+) ", laptop.skep("deploy", laptop.folder / "single.py").stderr)[1])
+        port = int(re.search(rb"url: https://localhost:(\d+)/\n", laptop.skep("deploy", laptop.folder / "single.py").stdout)[1])
         self.assertEqual(self.visit(port, token=self.web["token"]).body, b"single")
         self.assertEqual(self.get("w1", "/api/v1/functions/closed", self.web["token"]).json["url"], f"https://w1:{self.closed}/")
 
