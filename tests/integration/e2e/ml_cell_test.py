@@ -16,7 +16,7 @@ def interfaces():
     first = ctypes.c_void_p()
     return ctypes.CDLL(None).getifaddrs(ctypes.byref(first)) == 0 and [name for _, name in socket.if_nameindex()]
 def compile_and_load(name):
-    subprocess.run(["gcc", "-shared", "-fPIC", "-x", "c", "-o", name, "-"], input=b"int answer(void) { return 42; }", check=True)
+    subprocess.run(["/usr/bin/gcc", "-shared", "-fPIC", "-x", "c", "-o", name, "-"], input=b"int answer(void) { return 42; }", check=True)
     try:
         return ctypes.CDLL(name)
     except OSError:
