@@ -39,7 +39,8 @@ USERS = (
     (r"", ("--run", "--gvisor")),
 )
 # The benchmarks' peers that CMake builds only where it finds their library. Every other object must build with the default list.
-PEER_OBJECTS = re.compile(r"tests/bench/.*/(gearman_peer|queue_rabbitmq)\.c\.o$")
+# Newer versions of CMake also log the libraries that a program links.
+PEER_TARGETS = re.compile(r"tests/bench/.*/(gearman_peer|queue_rabbitmq)\.c\.o$|bin/(gearman_peer|queue_peers)$")
 # Scripts do without them, or are run by hand on a machine that has them; nodes with GPUs have their driver's libraries. Only the
 # workstation from which you install a cluster needs ssh. Without xdg-open, you open the printed address yourself.
 OPTIONAL = {"sudo", "ssh", "micromamba", "node", "npm", "xdg-open", "libcuda.so.1", "libnvidia-ml.so.1"}
@@ -154,7 +155,7 @@ def headers(log: str) -> dict[tuple[str, ...], Uses]:
             continue
         path = os.path.normpath(line.strip())
         if path.startswith(("/usr/", "/opt/")):
-            lists = ("--bench",) if PEER_OBJECTS.match(target) else ()
+            lists = ("--bench",) if PEER_TARGETS.match(target) else ()
             found.setdefault(lists, {}).setdefault(path, {target})
     return found
 
