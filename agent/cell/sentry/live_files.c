@@ -15,7 +15,8 @@
 
 enum {
     AGE_MS_MAX = 1000,
-    HELD_MS = 5000, /* top keeps its files open, and reads them every three seconds */
+    HELD_MS = 5000,    /* top keeps its files open, and reads them every three seconds */
+    SEARCH_MS = 60000, /* a search may wait for the reader of its output */
 };
 
 static int64_t now_ms(void)
@@ -61,13 +62,27 @@ static void file_refresh(struct live_file *f, struct made *m, size_t file)
     f->due_ms = now_ms() + AGE_MS_MAX;
 }
 
+static void file_wake(struct live_file *f, struct made *m, size_t file, int64_t wanted_ms)
+{
+    if (f->wanted_ms < wanted_ms) {
+        f->wanted_ms = wanted_ms;
+    }
+    if (f->state == LIVE_LEASED || f->state == LIVE_WATCHED) {
+        file_refresh(f, m, file);
+    }
+}
+
 void live_files_wake(struct live_files *l, struct made *m, size_t file)
 {
     CHECK(file < MADE_FILES);
-    struct live_file *f = &l->files[file];
-    f->wanted_ms = now_ms();
-    if (f->state == LIVE_LEASED || f->state == LIVE_WATCHED) {
-        file_refresh(f, m, file);
+    file_wake(&l->files[file], m, file, now_ms());
+}
+
+void live_files_wake_for_search(struct live_files *l, struct made *m)
+{
+    const int64_t until_ms = now_ms() + SEARCH_MS;
+    for (size_t i = 0; i < MADE_FILES; i++) {
+        file_wake(&l->files[i], m, i, until_ms);
     }
 }
 

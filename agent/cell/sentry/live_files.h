@@ -27,7 +27,7 @@ struct live_file {
     int fd;
     enum live_state state;
     int64_t due_ms;    /* of the next write, while AWAKE */
-    int64_t wanted_ms; /* when a reader last announced itself */
+    int64_t wanted_ms; /* when a reader last announced itself, or until when a search may read */
 };
 
 struct live_files {
@@ -44,5 +44,7 @@ bool live_files_open(struct live_files *l);
 bool live_files_serve_until(struct live_files *l, struct made *m, int fd);
 /* Makes the file current, and lets any open of it succeed for at least a second. */
 void live_files_wake(struct live_files *l, struct made *m, size_t file);
+/* The same for all files and a minute, because a recursive search may open any of them later. */
+void live_files_wake_for_search(struct live_files *l, struct made *m);
 
 #endif

@@ -1,11 +1,12 @@
 /* Opens for reading with O_NONBLOCK, and all of openat2, whose flags the filter cannot see. Such an
- * open would fail on a lease of live_files.h, so the sentry wakes that file first. The filter
- * exempts `grep -r`: its open fails with EAGAIN, and the lease's signal wakes the file.
+ * open would fail on a lease of live_files.h, so the sentry wakes that file first. Of `grep -r`,
+ * the filter sends only the opens of directories, and each of them wakes all files.
  *
  * The kernel then does the call as if it were native. The path is only a hint: a process that
  * changes it meanwhile gains nothing. */
 #include "agent/cell/sentry/calls.h"
 
+#include <fcntl.h>
 #include <limits.h>
 #include <string.h>
 #include <sys/syscall.h>
@@ -19,6 +20,10 @@ static bool may_name(const char *name, size_t file)
 
 struct answer call_open(struct sentry *s, const struct call *c)
 {
+    if (c->number == SYS_openat && (c->a[2] & O_DIRECTORY) != 0) {
+        live_files_wake_for_search(&s->live, &s->made);
+        return answer_go_on();
+    }
     char path[PATH_MAX];
     const bool has_directory = c->number == SYS_openat || c->number == SYS_openat2;
     const uint64_t address = c->a[has_directory ? 1 : 0];

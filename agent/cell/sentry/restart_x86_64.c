@@ -157,14 +157,15 @@ enum { LARGE_FILE = 0100000 }; /* O_LARGEFILE, which musl adds to each open */
 /* The flags of all opens that the filter may send to the sentry (open_rules). */
 static bool are_mediated_flags(greg_t flags)
 {
-    return (flags & (O_NONBLOCK | O_ACCMODE | O_DIRECTORY)) == O_NONBLOCK;
+    const bool is_opendir = (flags & (O_DIRECTORY | O_NOCTTY)) == O_DIRECTORY;
+    return (flags & (O_NONBLOCK | O_ACCMODE)) == O_NONBLOCK && !is_opendir;
 }
 
 /* Stricter, since the argument may belong to another call. */
 static bool are_nonblocking_flags(greg_t argument)
 {
-    const greg_t others = O_CLOEXEC | O_NOFOLLOW | O_NOCTTY | O_NOATIME | LARGE_FILE;
-    return (argument & ~others) == O_NONBLOCK;
+    const greg_t others = O_CLOEXEC | O_NOFOLLOW | O_NOCTTY | O_NOATIME | O_DIRECTORY | LARGE_FILE;
+    return (argument & ~others) == O_NONBLOCK && are_mediated_flags(argument);
 }
 
 static bool are_openat2_arguments(const struct call *c, const greg_t *registers)

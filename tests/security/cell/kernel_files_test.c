@@ -295,6 +295,27 @@ static void the_files_open_in_every_usual_way(void **state)
     }
 }
 
+/* The second search opens its files long after the directory, since nobody reads its output. */
+static void a_recursive_search_reads_the_files(void **state)
+{
+    (void)state;
+    expect_python("import subprocess\n"
+                  "grep = ['/bin/grep', '-rh', '--include=meminfo', 'MemTotal', '/proc']\n"
+                  "assert b'MemTotal' in subprocess.run(grep, capture_output=True).stdout",
+                  false);
+    expect_python(
+        "import fcntl, subprocess\n"
+        "reader, writer = os.pipe()\n"
+        "os.write(writer, bytes(fcntl.fcntl(writer, fcntl.F_GETPIPE_SZ)))\n"
+        "grep = subprocess.Popen('/bin/grep -rc --line-buffered --exclude-dir=[0-9]* '\n"
+        "  '--include=meminfo --include=uptime [0-9]'.split(), cwd='/proc', stdout=writer)\n"
+        "os.close(writer)\n"
+        "time.sleep(3)\n"
+        "lines = open(reader).read().lstrip('\\0').split()\n"
+        "assert {line.split(':')[0] for line in lines} >= {'meminfo', 'uptime'}, lines",
+        false);
+}
+
 /* The time of the last write shows whether the sentry sleeps, and a stat does not wake it. */
 static void unused_files_sleep_and_are_current_at_their_next_open(void **state)
 {
@@ -328,19 +349,21 @@ static void concurrent_readers_get_whole_files(void **state)
 static void a_signal_does_not_fail_an_open(void **state)
 {
     (void)state;
-    expect_python("import ctypes, signal, struct\n"
-                  "libc = ctypes.CDLL(None)\n"
-                  "signal.signal(signal.SIGALRM, lambda *_: None)\n"
-                  "how, root = struct.pack('3Q', 0, 0, 0), os.open('/', os.O_PATH)\n"
-                  "ways = (lambda: libc.open(b'/proc/meminfo', 0),\n"
-                  " lambda: libc.open(b'/dev/null', os.O_NONBLOCK),\n"
-                  " lambda: libc.open(b'/tmp/lock', os.O_NONBLOCK | os.O_CREAT, 0o600),\n"
-                  " lambda: libc.openat(root, b'dev', os.O_NONBLOCK | os.O_PATH),\n"
-                  " lambda: libc.syscall(437, root, b'dev/null', how, ctypes.c_long(24)))\n"
-                  "for i in range(5000):\n"
-                  " signal.setitimer(signal.ITIMER_REAL, (1 + i // 5 % 50) / 1e6)\n"
-                  " os.close(ways[i % 5]())",
-                  false);
+    expect_python(
+        "import ctypes, signal, struct\n"
+        "libc = ctypes.CDLL(None)\n"
+        "signal.signal(signal.SIGALRM, lambda *_: None)\n"
+        "how, root = struct.pack('3Q', 0, 0, 0), os.open('/', os.O_PATH)\n"
+        "ways = (lambda: libc.open(b'/proc/meminfo', 0),\n"
+        " lambda: libc.open(b'/dev/null', os.O_NONBLOCK),\n"
+        " lambda: libc.open(b'/tmp/lock', os.O_NONBLOCK | os.O_CREAT, 0o600),\n"
+        " lambda: libc.openat(root, b'dev', os.O_NONBLOCK | os.O_PATH),\n"
+        " lambda: libc.openat(root, b'dev', os.O_NONBLOCK | os.O_NOCTTY | os.O_DIRECTORY),\n"
+        " lambda: libc.syscall(437, root, b'dev/null', how, ctypes.c_long(24)))\n"
+        "for i in range(6000):\n"
+        " signal.setitimer(signal.ITIMER_REAL, (1 + i // 6 % 50) / 1e6)\n"
+        " os.close(ways[i % 6]())",
+        false);
 }
 
 static void proc_net_lists_only_the_cells_sockets(void **state)
@@ -445,6 +468,7 @@ int main(void)
         cmocka_unit_test(only_a_process_with_a_gpu_writes_in_proc),
         cmocka_unit_test(figures_follow_the_cell_also_in_an_open_file),
         cmocka_unit_test(the_files_open_in_every_usual_way),
+        cmocka_unit_test(a_recursive_search_reads_the_files),
         cmocka_unit_test(unused_files_sleep_and_are_current_at_their_next_open),
         cmocka_unit_test(concurrent_readers_get_whole_files),
         cmocka_unit_test(a_signal_does_not_fail_an_open),

@@ -258,6 +258,7 @@ static void the_opens_of_a_recursive_search_are_native(void **state)
     const uint64_t flags = O_NONBLOCK | O_NOFOLLOW | O_NOCTTY;
     assert_int_equal(ask(SYS_openat, 5, 1, flags), ALLOWED);
     assert_int_equal(ask(SYS_openat, 5, 1, flags | O_CLOEXEC), TO_SENTRY);
+    assert_int_equal(ask(SYS_openat, 5, 1, flags | O_DIRECTORY), TO_SENTRY);
     assert_int_equal(ask(SYS_openat, (uint32_t)AT_FDCWD, 1, flags), TO_SENTRY);
     assert_int_equal(ask(SYS_openat, (uint64_t)AT_FDCWD, 1, flags), TO_SENTRY);
 }

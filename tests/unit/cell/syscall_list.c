@@ -60,7 +60,7 @@ int main(void)
                 "is native for the usual options, except SO_LINGER.\n"
                 "The kernel runs every open, but the sentry sees `openat2`, and reads with "
                 "O_NONBLOCK, first.\n"
-                "It does not see those of `grep -r`, which can fail with EAGAIN in `/proc`.");
+                "Of a `grep -r`, it sees only the directories.");
     print_class(SYSCALL_REFUSED,
                 "The sentry refuses these calls with the error in parentheses, and logs the first "
                 "refusal in the cell's log.\n"
