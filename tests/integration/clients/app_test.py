@@ -522,6 +522,26 @@ class Locks(Case):
             self.assertEqual({path.name: path.read_text() for path in locks.iterdir()}, {"app-f.conda-a.lock": "resolved by -r1\n"})
 
 
+class Messages(Case):
+    def relayed(self, step, message):
+        """What the author sees if a deploy prints this message about its only build step."""
+        tool = self.folder / "tool"
+        self.write({tool: '#!/bin/sh\nprintf "skep.yaml:4: %s\\n" "$MESSAGE" >&2\n'})
+        tool.chmod(0o755)
+        functions = {"f": {"build": {"steps": [{**step, deploy_tool.PLACE: "app.py:6: title"}]}}}
+        with mock.patch.dict(os.environ, SKEP_PROGRAM=str(tool), MESSAGE=message), mock.patch.object(output, "show") as show:
+            deploy_tool.run(functions, pathlib.Path(tempfile.mkdtemp(dir=self.folder)), [], self.folder / "locks")
+        return "".join(call.args[1] for call in show.call_args_list)
+
+    def test_a_title_replaces_the_command_but_not_the_reason_of_its_failure(self):
+        long = "echo 'é: b'; " * 20
+        steps = [({"run": "echo 'a: b'"}, "RUN echo 'a: b'"), ({"run": "echo 'a: b'\ntrue"}, "RUN echo 'a: b' ..."),
+                 ({"run": long}, f"RUN {long}"), ({"run": long}, f"RUN {long}"[:100]), ({"copy": "a", "to": "/b"}, 'COPY ["a", "/b"]')]
+        for step, shown in steps:
+            self.assertEqual(self.relayed(step, shown), "app.py:6: title\n")
+            self.assertEqual(self.relayed(step, f"{shown}: node n1: the disk is full"), "app.py:6: title: node n1: the disk is full\n")
+
+
 class Siblings(Case):
     def test_a_slow_or_restarting_gateway_keeps_the_requests_that_need_it(self):
         public, private = (siblings.Sibling("f", "https", "f.example.test", 443, port) for port in (1, None))

@@ -50,6 +50,13 @@ class Images(python_apps_test.AppCase):
             advice = re.search(r"unbuilt.py:2: the image has Python 3\.\d+; .*python_version=", done.stderr)
             self.assertEqual(bool(advice), has_advice, done.stderr)
 
+    def test_a_failed_step_of_the_library_has_its_title_and_reason(self):
+        (self.folder / "broken.py").write_text(
+            "import skep\ndef prepare(): raise SystemExit(3)\nimage = skep.Image.debian_slim(python_version='3.11').run_function(prepare)\n"
+            "app = skep.App('broken', image=image)\n@app.function()\ndef f(): pass\n")
+        done = self.skep("deploy", "broken.py", check=False, timeout=BUILD_SECONDS)
+        self.assertRegex(done.stderr, r"broken.py:3: run prepare: failed with exit code \d")
+
     def test_endpoints_share_an_instance_with_methods(self):
         self.assertIn("PASS\n", self.skep("run", "endpoints.py", timeout=BUILD_SECONDS).stdout)
         self.assertEqual(len(list((self.folder / "endpoints.skep-locks").glob("pip-*.lock"))), 1)

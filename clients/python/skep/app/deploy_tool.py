@@ -123,6 +123,7 @@ class Renewer:
 class _Line(NamedTuple):
     text: str
     at: str = ""  # its place in the program, as the key PLACE has it
+    run: str = ""  # the command of its build step
 
 
 def _without(keys: dict[str, Any], *names: str) -> dict[str, Any]:
@@ -133,7 +134,7 @@ def _step_line(step: Any, function_at: str) -> _Line:
     if not isinstance(step, dict):
         return _Line("  " + json.dumps(step), function_at)
     text = json.dumps(_without(step, PLACE), ensure_ascii=False)
-    return _Line("  " + text, step.get(PLACE, function_at))
+    return _Line("  " + text, step.get(PLACE, function_at), step.get("run", ""))
 
 
 def _joined(items: list[list[_Line]]) -> list[_Line]:
@@ -188,15 +189,27 @@ def _lines(messages: IO[bytes]) -> Iterator[str]:
     yield rest.decode(errors="replace")
 
 
+def _failure_reason(step: str, command: str) -> str:
+    """In an error, ": " and a reason follow the step, whose command may be cut or contain ": "."""
+    end = len(": ")
+    for shown, own in zip(step[end:], f"RUN {command}"):
+        if shown != own:
+            break
+        end += 1
+    _, separator, reason = step[end:].partition(": ")
+    return separator + reason
+
+
 def _relay(messages: IO[bytes], manifest: list[_Line]) -> None:
     """The author has never seen the staged directory, so its places become the program's."""
-    places = {number: line.at for number, line in enumerate(manifest, 1)}
+    origins = dict(enumerate(manifest, 1))
 
     def in_program(found: re.Match[str]) -> str:
-        at, _, title = places.get(int(found["line"]), "").partition(": ")
+        origin = origins.get(int(found["line"]), _Line(""))
+        at, _, title = origin.at.partition(": ")
         step = found["step"] or ""
         if step and title:
-            step = f": {title}"
+            step = f": {title}{_failure_reason(step, origin.run)}"
         return (at or "skep.yaml") + step
 
     for line in _lines(messages):
