@@ -66,6 +66,8 @@ class MockHub:
         """A file is a text or Weights."""
         commit = hashlib.sha1(repr([name, files]).encode()).hexdigest()
         files = {path: Text(file) if isinstance(file, str) else file for path, file in files.items()}
+        for path, file in files.items():
+            listed(path, file)  # Computes the digest now, since a request would time out for a large model.
         self.revisions.setdefault(name, {}).update(dict.fromkeys((branch, commit), (commit, files)))
         return commit
 
