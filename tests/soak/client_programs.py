@@ -30,11 +30,14 @@ def letter(text, earlier):
     return {"versions": versions, "letters": [read.spawn(name).get() for name in (text, earlier)]}
 
 
-def fetch(url):
+def fetch(box, path):
+    url = box.tunnels()[8000].url + path
     try:
         with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url, timeout=30) as response:
             return response.read().decode()
     except urllib.error.HTTPError as error:
+        if error.code == 403 and box.poll() is not None:
+            raise Interrupted("the sandbox has ended") from None
         if error.code not in (502, 503, 504):
             raise
         raise Interrupted(f"status {error.code}") from None
@@ -50,7 +53,7 @@ def workshop(name, text, context):
         if next(box.stdout, None) is None:
             raise Interrupted("the sandbox has ended")
         box.set_tags({"text": text})
-        page = fetch(box.tunnels()[8000].url + "/page")
+        page = fetch(box, "/page")
         snapshot = box.snapshot_filesystem(ttl=150)
         tagged = [found.object_id == box.object_id for found in skep.Sandbox.list(tags={"text": text})]
         box.stdin.write("7\n")

@@ -144,14 +144,15 @@ def scheduler_replaced(daemons, _):
 
     def members_after(*command):
         cluster.skep("cluster", *command, check=False, timeout=PATIENCE_SECONDS)
-        return [row["name"] for row in rows(cluster, "cluster", "status")]
+        return {row["name"]: row["role"] for row in rows(cluster, "cluster", "status")}
 
     daemons.kill(old)
     shutil.rmtree(os.path.join(cluster.data, old, "data"))
     eventually(lambda: old not in members_after("remove", old, "--yes"), f"{old} is removed")
     new, address = daemons.join()
     say(f"    {new} instead of {old}")
-    eventually(lambda: new in members_after("add", new, "--address", address), f"{new} is a member")
+    # If the new scheduler stalls while it catches up, the command fails and leaves a standby.
+    eventually(lambda: members_after("add", new, "--address", address).get(new) == "voter", f"{new} is a voter")
     cluster.add_to_context(address, instead_of=cluster.address(old))
     for name in GATEWAYS:
         daemons.kill(name)
