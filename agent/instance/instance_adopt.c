@@ -106,10 +106,10 @@ static struct status stores_hold(struct instance *i)
 
 /* While a revision's code is in both places, the instance may use either, and keeps both. An
  * instance whose code the stores lack runs from a vault that has been replaced. */
-static struct status parts_hold(struct instance *i)
+static struct status parts_hold(struct instance *i, struct errmsg *msg)
 {
     if (meta_is_own(&i->meta)) {
-        return status_of(STATUS_NOT_FOUND);
+        return status_fail(msg, STATUS_NOT_FOUND, "it is a spare or trial cell of that process");
     }
     i->left_behind = !status_is_ok(stores_hold(i)) ||
                      code_store_left_behind(i->table->config.code, &i->meta.revision);
@@ -143,7 +143,7 @@ static bool instance_adopt(struct instance_table *t, struct id128 id,
     if (!status_is_ok(cell_pid_read(i->folder, &pid, msg)) || !cell_pid_is_alive(&pid) ||
         !status_is_ok(instance_meta_read(i->folder, &i->meta, msg)) ||
         !status_is_ok(attempt_file_open(&i->attempts, attempts, msg)) ||
-        !status_is_ok(instance_volumes_hold(i)) || !status_is_ok(parts_hold(i))) {
+        !status_is_ok(instance_volumes_hold(i)) || !status_is_ok(parts_hold(i, msg))) {
         instance_volumes_put(i);
         i->left_alone = true; /* the folder is the caller's */
         instance_free(i);
@@ -206,6 +206,7 @@ static void dead_await(struct instance_table *t, struct id128 id, const struct i
     i->end_told = true;
     instance_timer_open(i);
     instance_group_end(i);
+    instance_settle(i); /* The last process may have ended since the caller looked. */
 }
 
 /* A cell without a usable folder of ours is ended: nobody could use it. */
