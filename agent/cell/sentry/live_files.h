@@ -1,5 +1,5 @@
 /* Keeps /proc/meminfo and the other files of made.h at most a second old, although the kernel opens
- * and reads them. A cell that does not read them costs nothing.
+ * and reads them. They cost nothing in a cell that neither reads them nor walks a tree.
  *
  * Each is a regular file that the sentry rewrites in place:
  *
