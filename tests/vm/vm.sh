@@ -23,7 +23,10 @@ processors=(-smp 2)
 root= # the directory with the machine's files, unless they are this machine's
 while [[ $1 == --* ]]; do
     case "$1" in
-    --lean) hidden=(/usr/local/cuda* /usr/lib/{jvm,libreoffice,node_modules} /usr/share/{java,nodejs}) ;;
+    --lean)
+        hidden=(/usr/local/{cuda*,lib/node_modules} /usr/lib/{jvm,libreoffice,node_modules} /usr/share/{java,nodejs}
+            /usr/lib/python3/dist-packages/{awscli,mypy,mypyc,nltk})
+        ;;
     --steady) [ "${SKEP_VM_ACCEL:-tcg}" != tcg ] || processors=(-smp 1 -icount shift=0) ;;
     --systemd) systemd=true ;;
     --arm64) root=/var/cache/skep-arm64/root ;;
@@ -97,7 +100,7 @@ b=/bin/busybox
 while read -r module; do \$b insmod \$module; done </list
 \$b mount -t 9p -o trans=virtio,version=9p2000.L,cache=loose,ro,msize=512000 host /host
 \$b mount -t ext4 /dev/vda /disk
-\$b mkdir -p /disk/changes/usr/lib /disk/changes/usr/local /disk/changes/usr/share /disk/work
+\$b mkdir -p /disk/changes/usr/lib/python3/dist-packages /disk/changes/usr/local/lib /disk/changes/usr/share /disk/work
 for path in ${hidden[*]}; do \$b mknod "/disk/changes\$path" c 0 0; done # as if deleted
 \$b mount -t overlay -o lowerdir=/host$root,upperdir=/disk/changes,workdir=/disk/work root /root
 if [ -n "$root" ]; then
