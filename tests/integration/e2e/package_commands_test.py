@@ -66,6 +66,10 @@ def messages_of_the_package():
                 yield node.value
 
 
+def without_digits(*outcomes):
+    return [[code, *(re.sub(r"[0-9.]+([A-Za-z]*) *", r"9\1 ", text) for text in texts)] for code, *texts in outcomes]
+
+
 class PackageCase(ClusterCase):
     SCHEDULERS, AGENTS = 1, 1
 
@@ -110,7 +114,9 @@ class BothPrograms(PackageCase):
             if full == self.outcomes(line, stdin)[0]:
                 break
         else:
-            full, own = ([code, *(re.sub(r"[0-9.]+([A-Za-z]*) *", r"9\1 ", text) for text in texts)] for code, *texts in (full, own))
+            full, own = without_digits(full, own)
+            if full != own:  # A countdown may have changed its unit, as from 1h to 59m.
+                full, own = without_digits(*self.outcomes(line, stdin))
         with self.subTest(line):
             self.assertEqual(own, full)
 
