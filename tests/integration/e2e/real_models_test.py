@@ -17,6 +17,8 @@ PROGRAMS = Path(__file__).resolve().parent / "real_models"
 GUIDE = Path(__file__).resolve().parents[3] / "docs/guides/models.md"
 TEXTS = ["Hello, world", "A skep is a beehive of straw."]
 CALL_SECONDS = 600
+# torch.compile needs a compiler. A newer g++ on PATH can be a link into a directory that cells lack.
+PROGRAM_ENV = {**NO_TELEMETRY, "CXX": "/usr/bin/g++"}
 # Not every resolver knows the names under localhost.
 CHAT = """
 import sys, openai
@@ -67,7 +69,7 @@ class RealModels(ClusterCase):
 
     def program(self, module, packages, models, payload):
         name, folder = module.replace("_", "-"), Path(self.cluster.folder, module)
-        manifest = f"name: {name}\nruntime: python\nhandler: main.py:handle\nenv: {NO_TELEMETRY}\nscaling: {{idle: 5s}}\npackages:\n  python: {packages}\n"
+        manifest = f"name: {name}\nruntime: python\nhandler: main.py:handle\nenv: {PROGRAM_ENV}\nscaling: {{idle: 5s}}\npackages:\n  python: {packages}\n"
         manifest += f"  models: {models}\nsnapshot: memory\n" if models else ""
         write_files(folder, {"skep.yaml": manifest, "main.py": (PROGRAMS / f"{module}.py").read_text()})
         for model in models:
