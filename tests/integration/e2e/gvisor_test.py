@@ -9,7 +9,7 @@ import unittest
 
 import contract
 from cluster import DENIED, EXAMPLES, FAILED, USAGE, ClusterCase, cmdline, pid_alive, wait_for
-from image_test import root_files, write_files
+from image_test import root_files, runner_libraries, write_files
 
 RUNSC = "/usr/bin/runsc"
 DEADLINE = 60
@@ -133,7 +133,7 @@ class Gvisor(ClusterCase):
 
     def test_user_1000_has_a_name_in_an_image(self) -> None:
         root = os.path.join(self.cluster.folder, "nameless")
-        write_files(root, root_files({"/etc/passwd": "root:x:0:0::/root:/bin/sh\n", "/etc/group": ""}))
+        write_files(root, root_files({"/etc/passwd": "root:x:0:0::/root:/bin/sh\n", "/etc/group": ""}) | runner_libraries())
         self.cluster.skep("image", "import", "nameless", root)
         self.cluster.deploy_files("named", {}, isolation="gvisor", image="nameless", command="[/bin/cat, /etc/passwd, /etc/group]")
         self.addCleanup(self.cluster.skep, "function", "delete", "named", "--yes", check=False)

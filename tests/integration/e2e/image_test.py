@@ -15,7 +15,7 @@ import subprocess
 import tarfile
 import time
 
-from cluster import DONE, FAILED, USAGE, ClusterCase, run, spawn, wait_for
+from cluster import BIN, DONE, FAILED, USAGE, ClusterCase, run, spawn, wait_for
 from debian_images import Entry, directory, layer_of, symlink, write_image
 from image_archives import archives, config_of, plain_folder, sha, two_images, write_archive
 from web_apps import Site
@@ -54,6 +54,12 @@ def root_files(texts, programs=PROGRAMS):
             with open(path, "rb") as f:
                 files[path.lstrip("/")] = (f.read(), 0o755)
     return files
+
+
+def runner_libraries():
+    """What a runner with a sanitizer needs, in the form of root_files(). The compiler's own directory may be one that a cell hides."""
+    paths = map(pathlib.Path, libraries(f"{BIN}/../runners/skep-command-runner"))
+    return {f"usr/lib/{path.name}": (path.read_bytes(), 0o755) for path in paths}
 
 
 def tar_of(files):

@@ -11,7 +11,7 @@ import unittest
 import markers
 from cluster import BIN, DENIED, FAILED, ClusterCase, run, wait_for
 from disk import files_below
-from image_test import libraries, root_files, write_files
+from image_test import root_files, runner_libraries, write_files
 
 CLONE_NEWNS, MS_REC, MS_PRIVATE, MNT_DETACH = 0x00020000, 0x4000, 0x40000, 2
 PR_CAPBSET_READ, CAP_SYS_RESOURCE = 23, 24
@@ -268,10 +268,7 @@ class Volumes(VolumeCase):
 
     def test_a_link_in_the_image_does_not_move_a_volume(self):
         root = os.path.join(self.cluster.folder, "linked")
-        write_files(root, root_files({}))
-        for path in libraries(f"{BIN}/../runners/skep-command-runner"):  # A runner with a sanitizer needs more than cat does.
-            with open(path, "rb") as f:
-                write_files(root, {path.lstrip("/"): (f.read(), 0o755)})
+        write_files(root, root_files({}) | runner_libraries())
         os.symlink("/tmp", f"{root}/link")
         self.cluster.skep("image", "import", "linked", root)
         for name, path in (("plain", "/real/c"), ("moved", "/link/c")):
