@@ -52,3 +52,12 @@ def left():
 def mount_private(path, size="1g"):
     """A small file system of our own over a folder of the machine's."""
     subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size},mode=1777", "none", path], check=True)
+
+
+def unmount_below(directory):
+    """Killed daemons leave their mounts, such as the shared volumes of `skep dev`."""
+    with open("/proc/self/mountinfo", encoding="utf-8") as f:
+        mounts = [line.split()[4] for line in f]
+    for mount in reversed(mounts):
+        if mount.startswith(f"{directory}/"):
+            subprocess.run(["umount", "--lazy", mount], check=True)

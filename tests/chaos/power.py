@@ -34,7 +34,7 @@ sys.path[:0] = [HERE, os.path.join(HERE, "..", "lib")]
 # pylint: disable=wrong-import-position
 from cluster import BIN, DONE, UNKNOWN, UNREACHABLE, collect_orphans, wait_for  # noqa: E402
 from founding import BACK_SECONDS, Machine, pause  # noqa: E402
-from inside import FOLDER, INSIDE, left, mount_private, run_inside  # noqa: E402
+from inside import FOLDER, INSIDE, left, mount_private, run_inside, unmount_below  # noqa: E402
 from load import Load  # noqa: E402
 
 KINDS = ["joined", "replaced", "together", "dev"]
@@ -205,6 +205,7 @@ def live(kind, rounds, seed):
         print("WRONG: " + "\n  ".join(wrong) + "\n" + life.machine.logs(), file=sys.stderr)
     life.stop()
     wait_for(lambda: not left(), "nothing is left", 30)
+    unmount_below(folder)
     shutil.rmtree(folder)
     return [f"{kind}, seed {seed}: {line}" for line in wrong]
 
