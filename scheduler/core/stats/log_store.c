@@ -32,7 +32,8 @@ static size_t marks_copy(const struct stored_log *from, uint64_t start, uint64_t
     const uint64_t born_ms = from->instance.high >> 16;
     size_t count = 1;
     out[0] = (struct log_mark){start, born_ms < now_ms ? born_ms : now_ms};
-    for (const struct log_mark *m = from->marks; m < from->marks + from->marks_count; m++) {
+    for (size_t i = 0; i < from->marks_count; i++) {
+        const struct log_mark *m = &from->marks[i];
         struct log_mark *last = &out[count - 1];
         const uint64_t time_ms = m->time_ms < now_ms ? m->time_ms : now_ms;
         if (m->offset <= start && count == 1) {
