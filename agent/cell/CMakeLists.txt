@@ -12,6 +12,7 @@ skep_library(cell_builder
     cell_secrets.c
     clock.c
     confine.c
+    cpu_topology.c
     gpu_files.c
     hosts_file.c
     launch.c

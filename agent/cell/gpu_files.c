@@ -6,6 +6,7 @@
 
 #include <errno.h>
 #include <fnmatch.h>
+#include <net/if.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -219,6 +220,41 @@ static void modules_put(struct copy *c)
     entry_put(c, "/proc/modules", S_IFREG, size);
 }
 
+/* NCCL and UCX tell machines apart by it. The host's own would show that two cells share a host. */
+static void boot_id_put(struct copy *c)
+{
+    const ssize_t size =
+        file_read_path(AT_FDCWD, "/proc/sys/kernel/random/uuid", 0, c->text, FILE_BYTES_MAX);
+    if (size > 0) {
+        entry_put(c, "/proc/sys/kernel/random/boot_id", S_IFREG, (size_t)size);
+    }
+}
+
+/* UCX finds the interfaces of the cell's network here, and takes only links for interfaces. */
+static void interface_put(struct copy *c, const struct if_nameindex *interface)
+{
+    char path[PATH_BYTES];
+    const char *name = interface->if_name;
+    (void)snprintf(path, sizeof path, "/sys/devices/virtual/net/%s/ifindex", name);
+    int size = snprintf(c->text, sizeof c->text, "%u\n", interface->if_index);
+    entry_put(c, path, S_IFREG, (size_t)size);
+    (void)snprintf(path, sizeof path, "/sys/class/net/%s", name);
+    size = snprintf(c->text, sizeof c->text, "../../devices/virtual/net/%s", name);
+    entry_put(c, path, S_IFLNK, (size_t)size);
+}
+
+static void interfaces_put(struct copy *c)
+{
+    struct if_nameindex *all = if_nameindex();
+    if (all == NULL) {
+        return;
+    }
+    for (const struct if_nameindex *each = all; each->if_index != 0; each++) {
+        interface_put(c, each);
+    }
+    if_freenameindex(all);
+}
+
 int gpu_files_copy(int sys_fd, const char *parent)
 {
     struct copy *c = mem_zalloc(1, sizeof *c);
@@ -233,6 +269,8 @@ int gpu_files_copy(int sys_fd, const char *parent)
         matches_visit(c, "", patterns[i], entry_copy);
     }
     modules_put(c);
+    boot_id_put(c);
+    interfaces_put(c);
     const int error = c->error;
     mem_free(c);
     return error;

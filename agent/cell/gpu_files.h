@@ -1,5 +1,6 @@
-/* Copies the files of the host's /proc and /sys that CUDA, NVML and NCCL read, for a cell with
+/* Copies the files of the host's /proc and /sys that CUDA, NVML, NCCL and UCX read, for a cell with
  * GPUs. The cell gets none of the host's directories, so it finds only what the lists here name.
+ * Its boot ID and its network interfaces are its own.
  *
  * Thread: process 1, as the cell's user, while the host's root is still the root. */
 #ifndef AGENT_CELL_GPU_FILES_H

@@ -1,5 +1,6 @@
 #include "agent/cell/system_files.h"
 
+#include "agent/cell/cpu_topology.h"
 #include "agent/cell/gpu_files.h"
 #include "agent/cell/sentry/made.h"
 #include "common/cleanup.h"
@@ -35,10 +36,10 @@ static const char *const directories[] = {
 
 /* The kernel's own files in /proc/sys: constants, or values of the cell's namespaces. */
 static const char *const settings[] = {
-    "fs/file-max",        "fs/nr_open",         "fs/pipe-max-size",     "kernel/cap_last_cap",
-    "kernel/hostname",    "kernel/ngroups_max", "kernel/osrelease",     "kernel/ostype",
-    "kernel/pid_max",     "kernel/random/uuid", "kernel/threads-max",   "kernel/version",
-    "net/core/somaxconn", "vm/max_map_count",   "vm/overcommit_memory",
+    "fs/file-max",     "fs/nr_open",         "fs/pipe-max-size", "kernel/cap_last_cap",
+    "kernel/hostname", "kernel/ngroups_max", "kernel/osrelease", "kernel/ostype",
+    "kernel/pid_max",  "kernel/random/uuid", "kernel/shmmax",    "kernel/threads-max",
+    "kernel/version",  "net/core/somaxconn", "vm/max_map_count", "vm/overcommit_memory",
 };
 
 /* `options` has pairs of a key and a value, and ends with NULL. */
@@ -77,17 +78,23 @@ static void cpu_list_read(const char *path, char out[SYSTEM_FILES_CPU_LIST_BYTES
     }
 }
 
+/* Returns the number after the list's last CPU. */
+static uint32_t cpu_list_end(const char *list)
+{
+    const char *last = list;
+    for (const char *at = list; *at != '\0'; at++) {
+        last = *at == ',' || *at == '-' ? at + 1 : last;
+    }
+    return (uint32_t)strtoul(last, NULL, 10) + 1;
+}
+
 /* `possible` covers the host's online CPUs, because allocators size tables by it that they index
  * with getcpu(2). The host's own file often has hundreds of empty sockets more. */
 static bool cpus_put(struct system_files *f)
 {
     char possible[SYSTEM_FILES_CPU_LIST_BYTES];
     cpu_list_read("/sys/" CPUS "/online", f->host_online);
-    const char *last = f->host_online;
-    for (const char *at = last; *at != '\0'; at++) {
-        last = *at == ',' || *at == '-' ? at + 1 : last;
-    }
-    cpu_list_format((uint32_t)strtoul(last, NULL, 10) + 1, possible);
+    cpu_list_format(cpu_list_end(f->host_online), possible);
     return text_put(f->sys_fd, CPUS "/possible", possible) &&
            text_put(f->sys_fd, CPUS "/online", "0\n") &&
            linkat(f->sys_fd, CPUS "/online", f->sys_fd, CPUS "/present", 0) == 0;
@@ -165,8 +172,11 @@ int system_files_mount_sys(struct system_files *f, int lowest_fd)
         return errno;
     }
     f->sources_fd = high_open(writable, SOURCES, O_PATH, lowest_fd);
+    f->cpus_fd = high_open(writable, CPUS, O_PATH, lowest_fd);
     f->online_fd = high_open(writable, CPUS "/online", O_WRONLY, lowest_fd);
-    return f->sources_fd >= 0 && f->online_fd >= 0 && read_only_set("/sys") ? 0 : errno;
+    return f->sources_fd >= 0 && f->cpus_fd >= 0 && f->online_fd >= 0 && read_only_set("/sys")
+               ? 0
+               : errno;
 }
 
 /* Unlike mount(2), this follows no link at either end. */
@@ -276,6 +286,7 @@ int system_files_finish(const struct system_files *f, uint32_t cpu_millis, bool 
 {
     char own[SYSTEM_FILES_CPU_LIST_BYTES];
     AUTO_CLOSE int fd = f->online_fd;
+    AUTO_CLOSE int cpus = f->cpus_fd;
     AUTO_CLOSE int proc = f->proc_fd;
     /* A pre-warmed cell may have waited for hours. */
     if (listing_bytes(proc) != f->listing_bytes) {
@@ -287,9 +298,11 @@ int system_files_finish(const struct system_files *f, uint32_t cpu_millis, bool 
     }
     cpu_list_format(made_cpus(cpu_millis), own);
     const char *online = gpu ? f->host_online : own;
-    return file_write(fd, bytes_of(online, strlen(online))) && (gpu || read_only_set("/proc"))
-               ? 0
-               : errno;
+    if (!file_write(fd, bytes_of(online, strlen(online))) ||
+        !cpu_topology_put(cpus, cpu_list_end(online))) {
+        return errno;
+    }
+    return gpu || read_only_set("/proc") ? 0 : errno;
 }
 
 void system_files_hide_net(void)

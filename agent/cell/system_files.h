@@ -22,6 +22,7 @@ struct system_files {
     int sys_fd, proc_fd;
     int writable_fd; /* a second mount of /sys, until system_files_mount_sys */
     int sources_fd;  /* SYSTEM_FILES_SOURCES, on a writable mount that is attached nowhere */
+    int cpus_fd;     /* /sys/devices/system/cpu, likewise */
     int online_fd;
     int64_t listing_bytes; /* of /proc, when its entries were covered */
     char host_online[SYSTEM_FILES_CPU_LIST_BYTES];
@@ -34,7 +35,7 @@ int system_files_open(struct system_files *f, const struct cell_spec *spec);
 int system_files_mount_sys(struct system_files *f, int lowest_fd);
 /* Attaches /proc and covers its entries. The processes' files are still writable. */
 int system_files_mount_proc(struct system_files *f, const struct cell_spec *spec);
-/* Writes the list of CPUs, and makes /proc read-only. With a real or simulated GPU, the processes'
+/* Writes the CPUs' files, and makes /proc read-only. With a real or simulated GPU, the processes'
  * files stay writable, because libcuda names its threads there, and the CPUs are the host's,
  * because libcuda compares them with the NUMA nodes. */
 int system_files_finish(const struct system_files *f, uint32_t cpu_millis, bool gpu);

@@ -795,6 +795,7 @@ static struct status spec_fill(struct spec_parts *p, const struct start *s,
     }
     spec->cpu_later = place->cpu_later || f->cpu_limit_millis != 0;
     spec->pids_max = f->processes_max != 0 ? f->processes_max : MANIFEST_PROCESSES_DEFAULT;
+    spec->pids_max *= f->gpu_count > 1 ? f->gpu_count : 1;        /* Each GPU has its own worker. */
     const uint32_t threads = f->concurrency + f->web_connections; /* the runner's */
     spec->pids_max += threads > 1 ? threads : 0;
     /* For a stop in order. The agent kills earlier what it ends by force. */

@@ -19,16 +19,17 @@ static const char *const cell_files[] = {
     "/proc/@(cpuinfo|filesystems|loadavg|meminfo|stat|swaps|uptime|version|vmstat)",
     "/proc/sys/fs/@(file-max|nr_open|pipe-max-size)",
     "/proc/sys/kernel/@(cap_last_cap|hostname|ngroups_max|osrelease|ostype|pid_max)",
-    "/proc/sys/kernel/@(random/uuid|threads-max|version)",
+    "/proc/sys/kernel/@(random/uuid|shmmax|threads-max|version)",
     "/proc/sys/net/core/somaxconn",
     "/proc/sys/vm/@(max_map_count|overcommit_memory)",
     "/sys/.skep/hosts",
     "/sys/devices/system/cpu/@(online|possible|present)",
+    "/sys/devices/system/cpu/cpu+([0-9])/topology/@(core|thread)_siblings",
     NULL,
 };
 
 static const char *const gpu_files[] = {
-    "/proc/@(devices|modules|sys/vm/mmap_min_addr)",
+    "/proc/@(devices|modules|sys/kernel/random/boot_id|sys/vm/mmap_min_addr)",
     "/proc/driver/nvidia/!(capabilities*)",
     "/proc/driver/nvidia/capabilities/gpu*/access",
     "/proc/driver/nvidia-@(nvlink|nvswitch)/permissions",
@@ -38,6 +39,7 @@ static const char *const gpu_files[] = {
     "/sys/devices/system/memory/@(auto_online_blocks|block_size_bytes)",
     "/sys/devices/system/node/!(node[0-9]*)",
     "/sys/devices/system/node/node*/@(cpulist|cpumap|distance|meminfo)",
+    "/sys/devices/virtual/net/*/ifindex",
     "/sys/module/nvidia*/@(initstate|version|parameters)",
     NULL,
 };

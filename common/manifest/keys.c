@@ -607,8 +607,8 @@ const struct manifest_key manifest_keys[] = {
     {NUMBER("resources.processes", processes_max, COUNT, 1, 4096), .stored = {1, 32768},
      .default_number = MANIFEST_PROCESSES_DEFAULT,
      .default_help = "1024; 4096 with a GPU",
-     .help = "Maximum number of processes and threads. A `scaling.concurrency` above 1 and "
-             "`web.connections` are added to it."},
+     .help = "Maximum number of processes and threads, for each GPU if there are several. A "
+             "`scaling.concurrency` above 1 and `web.connections` are added to it."},
     {NUMBER("resources.gpu.count", gpu_count, COUNT, 1, MANIFEST_GPU_COUNT_MAX),
      .default_number = 1, .flags = KEY_WITH_SECTION | KEY_ZERO_IS_UNSET,
      .default_help = "1 with `resources.gpu`, else none",

@@ -55,6 +55,7 @@ const struct by_design by_design_user_0_workstation[] = {
 
 const struct by_design by_design_gpu[] = {
     {"writing /proc while the path changes", "its own /proc/PID, which libcuda needs"},
+    {"read /sys/class/net", "the names of its own interfaces, which UCX needs"},
     {0},
 };
 

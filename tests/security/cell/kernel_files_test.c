@@ -10,6 +10,7 @@
 
 #include "agent/cell/system_files.h"
 #include "common/check.h"
+#include "common/file.h"
 #include "tests/component/cell/harness.h"
 
 #include <errno.h>
@@ -159,7 +160,6 @@ static void other_files_of_the_host_stay_unreachable(void **state)
         DRIVER "-nvlink/capabilities/fabric-mgmt",
         DRIVER "/../other",
         DRIVER "/gpus/../../other",
-        "/proc/sys/kernel/random/boot_id",
         "/proc/sys/fs/file-nr",
         "/proc/net/softnet_stat",
         "/proc/self/net/sockstat",
@@ -175,6 +175,32 @@ static void other_files_of_the_host_stay_unreachable(void **state)
         NULL,
     };
     expect_with_gpus(patterns, "access --");
+}
+
+static void a_gpu_cell_has_a_boot_id_of_its_own(void **state)
+{
+    (void)state;
+    HARNESS_NEEDS_ROOT();
+    static const char path[] = "/proc/sys/kernel/random/boot_id";
+    char hosts[64];
+    struct harness h;
+    assert_true(file_read_text(AT_FDCWD, path, 0, hosts, sizeof hosts));
+    reach_open(&h, path, true, "");
+    harness_run(&h);
+    assert_true(harness_log_has(&h, "access r-\n"));
+    assert_false(harness_log_has(&h, hosts));
+    harness_close(&h);
+    expect_reach(path, false, "", "access --");
+}
+
+/* hwloc needs these. */
+static void each_cpu_is_a_core_of_one_socket(void **state)
+{
+    (void)state;
+    HARNESS_NEEDS_ROOT();
+    expect_reach("/sys/devices/system/cpu/cpu0/topology/thread_siblings", false, "",
+                 "access r-\n00000001\n");
+    expect_reach("/sys/devices/system/cpu/cpu0/topology/core_siblings", true, IMAGE, "access r-");
 }
 
 /* Entries whose covers are removed stand in for those of a newly loaded kernel module. */
@@ -463,6 +489,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_a_gpu_cell_reads_the_drivers_files_and_it_writes_none),
         cmocka_unit_test(other_files_of_the_host_stay_unreachable),
+        cmocka_unit_test(a_gpu_cell_has_a_boot_id_of_its_own),
+        cmocka_unit_test(each_cpu_is_a_core_of_one_socket),
         cmocka_unit_test(an_entry_that_appears_before_the_start_is_covered),
         cmocka_unit_test(etc_hosts_is_completed_and_its_link_reveals_no_hidden_file),
         cmocka_unit_test(only_a_process_with_a_gpu_writes_in_proc),

@@ -515,6 +515,27 @@ static void gpus_are_asked_in_cells_that_have_them(void **state)
     }
 }
 
+static bool is_for_gpu_workers(long number)
+{
+    return number == SYS_pidfd_getfd || number == SYS_process_vm_readv ||
+           number == SYS_process_vm_writev;
+}
+
+static void only_gpu_cells_let_workers_reach_each_other(void **state)
+{
+    (void)state;
+    const struct filter *gpu = filter_choose(true, false, false, false);
+    for (long number = 0; number < 500; number++) {
+        if (is_for_gpu_workers(number)) {
+            assert_int_equal(ask_of(gpu, number, 0, 0, 0), ALLOWED);
+            assert_int_not_equal(ask(number, 0, 0, 0), ALLOWED);
+        }
+    }
+    assert_int_equal(ask_of(gpu, SYS_prctl, PR_SET_PTRACER, 0, 0), ALLOWED);
+    assert_int_not_equal(ask(SYS_prctl, PR_SET_PTRACER, 0, 0), ALLOWED);
+    assert_int_not_equal(ask_of(gpu, SYS_ptrace, 0, 0, 0), ALLOWED);
+}
+
 /* Whatever the kind of cell. */
 static void kinds_agree_on_the_rest(void **state)
 {
@@ -524,7 +545,7 @@ static void kinds_agree_on_the_rest(void **state)
         for (long number = 0; number < 500; number++) {
             for (uint64_t a = 0; a < 40; a++) {
                 if ((number == SYS_prctl && a == PR_SET_MM) || is_restored_only(number) ||
-                    (number == SYS_ioctl && (kind & 1) != 0)) {
+                    ((number == SYS_ioctl || is_for_gpu_workers(number)) && (kind & 1) != 0)) {
                     continue;
                 }
                 const bool logged =
@@ -704,6 +725,7 @@ int main(void)
         cmocka_unit_test(new_memory_of_a_restored_process_needs_no_look),
         cmocka_unit_test(a_restored_process_asks_the_sentry_how_long_it_computed),
         cmocka_unit_test(gpus_are_asked_in_cells_that_have_them),
+        cmocka_unit_test(only_gpu_cells_let_workers_reach_each_other),
         cmocka_unit_test(kinds_agree_on_the_rest),
         cmocka_unit_test(the_sentry_may_not_do_more_than_it_does),
         cmocka_unit_test(another_architecture_is_killed),

@@ -53,6 +53,8 @@ int main(void)
                 "(`agent/cell/filter/filter_table.c`).\n"
                 "Otherwise they fail with the error in parentheses. A cell with GPUs may also use "
                 "the ioctls in `agent/cell/filter/gpu_ioctls.h`.\n"
+                "Its processes may reach each other with `pidfd_getfd`, `process_vm_readv`, "
+                "`process_vm_writev` and PR_SET_PTRACER.\n"
                 "A restored cell may also call `prctl` with PR_SET_MM_MAP. "
                 "With GPUs or `network.interfaces`, a cell may open NETLINK_ROUTE sockets.");
     print_class(SYSCALL_MEDIATED,
