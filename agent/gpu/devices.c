@@ -11,6 +11,7 @@ enum {
     TEMPERATURE_MAX = 200,
     POWER_MW_MAX = 100 * 1000 * 1000,
     PAGES_MAX = 1 << 20,
+    LISTED_PROCESSES_MAX = 256,
     MIG_ON = 1,
     MINOR_MAX = 1 << 20,
     RECOVERY_MS = 1000, /* the driver says what it wants done soon after an error */
@@ -209,8 +210,29 @@ static void memory_read(struct nvml *n, struct nvml_device *h, struct gpu_device
     }
 }
 
-/* How many; the lists themselves are not wanted, which the library calls too small a buffer. One
- * that computes and draws counts twice. */
+/* Counts the processes that both compute and draw, as a desktop's terminal or editor may. */
+static unsigned processes_count_both(struct nvml *n, struct nvml_device *h)
+{
+    struct nvml_process computing[LISTED_PROCESSES_MAX], drawing[LISTED_PROCESSES_MAX];
+    unsigned computing_count = LISTED_PROCESSES_MAX, drawing_count = LISTED_PROCESSES_MAX;
+    if (NVML(n, processes, h, &computing_count, computing) != NVML_SUCCESS ||
+        NVML(n, graphics, h, &drawing_count, drawing) != NVML_SUCCESS ||
+        computing_count > LISTED_PROCESSES_MAX || drawing_count > LISTED_PROCESSES_MAX) {
+        return 0;
+    }
+    unsigned both = 0;
+    for (unsigned i = 0; i < computing_count; i++) {
+        unsigned k = 0;
+        while (k < drawing_count && drawing[k].pid != computing[i].pid) {
+            k++;
+        }
+        both += k < drawing_count;
+    }
+    return both;
+}
+
+/* Without a list, the library gives the count, and calls the buffer too small. A process that
+ * computes and draws counts as one that draws. */
 static void processes_read(struct nvml *n, struct nvml_device *h, struct gpu_device *g)
 {
     unsigned count = 0, drawing = 0;
@@ -220,10 +242,15 @@ static void processes_read(struct nvml *n, struct nvml_device *h, struct gpu_dev
         g->report.processes = count;
     }
     code = NVML(n, graphics, h, &drawing, NULL);
-    if ((code == NVML_INSUFFICIENT_SIZE || told(g, code)) && drawing <= PROCESSES_MAX) {
-        g->report.processes += drawing;
-        g->report.graphics = drawing;
+    if ((code != NVML_INSUFFICIENT_SIZE && !told(g, code)) || drawing > PROCESSES_MAX) {
+        return;
     }
+    if (g->report.processes > 0 && drawing > 0) {
+        const unsigned both = processes_count_both(n, h);
+        g->report.processes -= both < g->report.processes ? both : g->report.processes;
+    }
+    g->report.processes += drawing;
+    g->report.graphics = drawing;
 }
 
 static void gauge_take(struct gpu_device *g, int code, uint32_t known, unsigned value, unsigned max,

@@ -53,6 +53,11 @@ struct nvml_memory_v2 {
 struct nvml_utilization {
     unsigned gpu, memory; /* percent */
 };
+struct nvml_process {
+    unsigned pid;
+    unsigned long long memory_bytes;
+    unsigned gpu_instance, compute_instance;
+};
 struct nvml_attributes {
     unsigned multiprocessors, copy_engines, decoders, encoders, jpegs, ofas;
     unsigned gpu_slices, compute_slices;
@@ -124,9 +129,11 @@ enum nvml_recovery {
     F(remapped_rows, "nvmlDeviceGetRemappedRows", NULL,                                            \
       (struct nvml_device *, unsigned *, unsigned *, unsigned *, unsigned *))                      \
     F(processes, "nvmlDeviceGetComputeRunningProcesses_v3",                                        \
-      "nvmlDeviceGetComputeRunningProcesses", (struct nvml_device *, unsigned *, void *))          \
+      "nvmlDeviceGetComputeRunningProcesses_v2",                                                   \
+      (struct nvml_device *, unsigned *, struct nvml_process *))                                   \
     F(graphics, "nvmlDeviceGetGraphicsRunningProcesses_v3",                                        \
-      "nvmlDeviceGetGraphicsRunningProcesses", (struct nvml_device *, unsigned *, void *))         \
+      "nvmlDeviceGetGraphicsRunningProcesses_v2",                                                  \
+      (struct nvml_device *, unsigned *, struct nvml_process *))                                   \
     F(minor, "nvmlDeviceGetMinorNumber", NULL, (struct nvml_device *, unsigned *))                 \
     F(mig_mode, "nvmlDeviceGetMigMode", NULL, (struct nvml_device *, unsigned *, unsigned *))      \
     F(mig_count_max, "nvmlDeviceGetMaxMigDeviceCount", NULL, (struct nvml_device *, unsigned *))   \

@@ -5,7 +5,7 @@
  *     D.uuid= D.name= D.pci=             of device D: "0", or "0:1" for its second MIG instance;
  *     D.total= D.used= D.busy= D.temp= D.power= D.procs= D.ecc= D.rows= D.rows_pending=
  *     D.rows_failed= D.pages= D.pages_pending= D.mig= D.slices= D.mib= D.graphics= D.minor=
- *     D.recovery=
+ *     D.recovery= D.both=
  *                                        a key that is not there: not supported
  *     D.xid= D.xid_number=               an error, told once for each larger number
  *     D.xid_instance= D.instance=        the GPU instance of that error, and of a MIG instance
@@ -194,8 +194,8 @@ EXPORT int nvmlSystemGetDriverVersion(char *version, unsigned length)
 
 #ifdef FAKE_NVML_OLD
 #define nvmlSystemGetCudaDriverVersion_v2 nvmlSystemGetCudaDriverVersion
-#define nvmlDeviceGetComputeRunningProcesses_v3 nvmlDeviceGetComputeRunningProcesses
-#define nvmlDeviceGetGraphicsRunningProcesses_v3 nvmlDeviceGetGraphicsRunningProcesses
+#define nvmlDeviceGetComputeRunningProcesses_v3 nvmlDeviceGetComputeRunningProcesses_v2
+#define nvmlDeviceGetGraphicsRunningProcesses_v3 nvmlDeviceGetGraphicsRunningProcesses_v2
 #define nvmlEventSetWait_v2 nvmlEventSetWait
 #endif
 
@@ -363,14 +363,36 @@ EXPORT int nvmlDeviceGetRetiredPagesPendingStatus(struct handle *device, int *pe
     return code;
 }
 
+struct process {
+    unsigned pid;
+    unsigned long long memory_bytes;
+    unsigned gpu_instance, compute_instance;
+};
+
+/* The first D.both processes of the two lists are the same. */
+static int processes_list(const struct handle *device, const char *key, unsigned first_pid,
+                          unsigned *count, struct process *list)
+{
+    const unsigned capacity = *count;
+    unsigned both = 0;
+    const int code = narrow(device->key, key, count);
+    if (code != SUCCESS || *count > capacity) {
+        return code != SUCCESS ? code : INSUFFICIENT_SIZE;
+    }
+    (void)narrow(device->key, "both", &both);
+    for (unsigned i = 0; i < *count; i++) {
+        list[i] = (struct process){.pid = i + (i < both ? 1 : first_pid)};
+    }
+    return SUCCESS;
+}
+
 EXPORT int nvmlDeviceGetComputeRunningProcesses_v3(struct handle *device, unsigned *count,
                                                    void *infos);
 EXPORT int nvmlDeviceGetComputeRunningProcesses_v3(struct handle *device, unsigned *count,
                                                    void *infos)
 {
     BEGIN(device->key);
-    int code = narrow(device->key, "procs", count);
-    return code != SUCCESS || *count == 0 || infos != NULL ? code : INSUFFICIENT_SIZE;
+    return processes_list(device, "procs", 1000, count, infos);
 }
 
 EXPORT int nvmlDeviceGetMinorNumber(struct handle *device, unsigned *minor);
@@ -386,8 +408,7 @@ EXPORT int nvmlDeviceGetGraphicsRunningProcesses_v3(struct handle *device, unsig
                                                     void *infos)
 {
     BEGIN(device->key);
-    int code = narrow(device->key, "graphics", count);
-    return code != SUCCESS || *count == 0 || infos != NULL ? code : INSUFFICIENT_SIZE;
+    return processes_list(device, "graphics", 2000, count, infos);
 }
 
 #ifndef FAKE_NVML_OLD

@@ -636,6 +636,18 @@ static void processes_that_draw_count_too(void **state)
     fake_close(&f);
 }
 
+static void a_process_that_computes_and_draws_counts_as_drawing(void **state)
+{
+    (void)state;
+    struct fake f;
+    fake_open(&f);
+    fake_say(&f, "count=1\n0.uuid=GPU-1\n0.name=T4\n0.procs=3\n0.graphics=2\n0.both=2\n");
+    fake_start(&f, FAKE_NVML);
+    fake_wait(&f, three_processes);
+    assert_int_equal(fake_now(&f)->gpus[0].graphics, 2);
+    fake_close(&f);
+}
+
 static void a_gpu_has_the_number_of_its_node(void **state)
 {
     (void)state;
@@ -677,6 +689,7 @@ int main(void)
         cmocka_unit_test(an_early_library_tells_what_it_can),
         cmocka_unit_test(readings_are_repeated),
         cmocka_unit_test(processes_that_draw_count_too),
+        cmocka_unit_test(a_process_that_computes_and_draws_counts_as_drawing),
         cmocka_unit_test(a_gpu_has_the_number_of_its_node),
         cmocka_unit_test(a_reading_can_be_asked_for),
         cmocka_unit_test(without_a_library_there_are_none),
