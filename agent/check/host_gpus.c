@@ -254,7 +254,7 @@ static void move_check(struct host_rig *rig, const struct gpu_inventory *all,
     }
     if (order.moves_to == NULL) {
         host_rig_note(rig, "cuda-move", g.label, HOST_SKIPPED,
-                      "a move to another GPU needs driver 580, and two free GPUs of one model");
+                      "a move to another GPU needs two free GPUs of one model");
         return;
     }
     group_add(&g, gpu_report_find(all, order.moves_to->text));

@@ -6,9 +6,9 @@
 
 #define SEPARATOR ", "
 
-/* Of CUDA, as hundreds: the first drivers that can park device memory, and that can bring it back
- * on another device (agent/gpu/park/cuda.h). */
-enum { CUDA_PARKS = 1208, CUDA_MOVES = 1300 };
+/* Of CUDA, as hundreds: driver 580 is the first that saves a process which sees only some of the
+ * host's GPUs, and that restores it on other devices. */
+enum { CUDA_PARKS = 1300 };
 
 static long cuda_of(const struct gpu_inventory *i)
 {
@@ -37,8 +37,7 @@ static struct status node_check(const struct gpu_inventory *i, size_t count, str
     }
     if (cuda_of(i) < CUDA_PARKS) {
         return status_fail(msg, STATUS_UNSUPPORTED,
-                           "the driver %s cannot park GPU memory: it has CUDA %s, not 12.8",
-                           i->driver, i->cuda);
+                           "GPU snapshots need driver 580, and this node has %s", i->driver);
     }
     return count <= PARKED_GPUS_MAX
                ? status_ok()
@@ -122,7 +121,7 @@ enum parked_fit parked_fits(const char *made, const struct gpu_inventory *i,
         return PARKED_ELSEWHERE;
     }
     /* Of MIG instances the driver does not say that it can. */
-    if (cuda_of(i) < CUDA_MOVES || strncmp(from, "MIG", 3) == 0) {
+    if (strncmp(from, "MIG", 3) == 0) {
         (void)status_fail(msg, STATUS_CONFLICT,
                           "its snapshot was created on %s, and the driver restores device memory "
                           "only to the same GPU",

@@ -7,6 +7,7 @@
 #include <pthread.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 struct symbol {
     const char *name;
@@ -79,6 +80,19 @@ static struct status uses_cuda(const struct cuda *c, int pid, bool *out, struct 
     return answer(c, code, "cuCheckpointProcessGetRestoreThreadId", msg);
 }
 
+/* NVIDIA supports a checkpoint only between two processes with the same version of libcuda. */
+static struct status version_check(int pid, struct errmsg *msg)
+{
+    char ours[LIBCUDA_VERSION_BYTES], theirs[LIBCUDA_VERSION_BYTES];
+    if (!process_has_cuda_thread(pid) || !process_libcuda_find(getpid(), "", ours) ||
+        !process_libcuda_find(pid, ours, theirs)) {
+        return status_ok();
+    }
+    return status_fail(msg, STATUS_UNSUPPORTED,
+                       "it uses libcuda %s, but a snapshot needs the node's libcuda %s", theirs,
+                       ours);
+}
+
 /* The processes of a cell that use CUDA, and what is asked of the driver for each. */
 struct job {
     const struct cuda *cuda;
@@ -104,6 +118,7 @@ static struct status users_find(struct job *j, struct errmsg *msg)
     TRY(processes_list(j->first_pid, &all, msg));
     for (size_t i = 0; i < all.count; i++) {
         bool uses = false;
+        TRY(blame(j, all.pids[i], version_check(all.pids[i], msg), msg));
         TRY(blame(j, all.pids[i], uses_cuda(j->cuda, all.pids[i], &uses, msg), msg));
         if (uses) {
             j->users.pids[j->users.count++] = all.pids[i];

@@ -87,8 +87,8 @@ void cuda_close(struct cuda *c);
 
 /* Moves the device memory of the process and of its descendants into their own memory. A process
  * that does not use CUDA is left alone. lock_ms: how long running work may take to end. TIMEOUT: it
- * took longer; UNSUPPORTED: the driver says that it cannot do this, or there are too many
- * processes; FAILED, with the driver's word. */
+ * took longer; UNSUPPORTED: the driver says that it cannot do this, a process has another libcuda,
+ * or there are too many processes; FAILED, with the driver's word. */
 NODISCARD struct status cuda_park(const struct cuda *c, int pid, unsigned lock_ms,
                                   struct errmsg *msg);
 /* Moves the memory back onto devices, and lets the processes use them again. Pairs: one for each

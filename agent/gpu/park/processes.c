@@ -4,6 +4,7 @@
 
 #include <fcntl.h>
 #include <glob.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,6 +15,7 @@ enum {
     /* A PID has at most 7 digits and a space, so a full buffer has too many of them. */
     CHILDREN_BYTES = 8 * (PROCESSES_MAX + 1),
     STATUS_BYTES = 4096,
+    MAPPING_BYTES = PATH_MAX + 128,
 };
 
 /* Finds a file of each thread. The caller calls globfree. */
@@ -133,6 +135,30 @@ bool process_has_cuda_thread(int pid)
                 is_cuda_thread_name(name);
     }
     globfree(&names);
+    return found;
+}
+
+/* A name such as libcuda.so.1 has no version. */
+static bool libcuda_version_read(const char *line, char out[static LIBCUDA_VERSION_BYTES])
+{
+    const char *name = strrchr(line, '/');
+    return name != NULL && sscanf(name, "/libcuda.so.%23[0-9.]", out) == 1 &&
+           strchr(out, '.') != NULL;
+}
+
+bool process_libcuda_find(int pid, const char *other_than, char out[static LIBCUDA_VERSION_BYTES])
+{
+    char path[PATH_BYTES], line[MAPPING_BYTES];
+    (void)snprintf(path, sizeof path, "/proc/%d/maps", pid);
+    FILE *maps = fopen(path, "re");
+    if (maps == NULL) {
+        return false;
+    }
+    bool found = false;
+    while (!found && fgets(line, sizeof line, maps) != NULL) {
+        found = libcuda_version_read(line, out) && strcmp(out, other_than) != 0;
+    }
+    (void)fclose(maps);
     return found;
 }
 

@@ -11,6 +11,7 @@
 #include <stddef.h>
 
 enum { PROCESSES_MAX = 256 }; /* as many as a snapshot holds */
+enum { LIBCUDA_VERSION_BYTES = 24 };
 
 struct processes {
     int pids[PROCESSES_MAX]; /* in this program's PID namespace; the first is process 1 */
@@ -26,6 +27,10 @@ bool process_descends_from(int pid, int first_pid);
 
 /* Whether the process has the thread that libcuda starts in cuInit. */
 bool process_has_cuda_thread(int pid);
+
+/* Finds a libcuda in the process's memory whose version is not `other_than`, and writes that
+ * version. It is the end of the file's name, such as 580.95.05. */
+bool process_libcuda_find(int pid, const char *other_than, char out[static LIBCUDA_VERSION_BYTES]);
 
 /* Puts "process N (NAME)" before the message, with the PID that the cell sees. Returns s. */
 struct status process_blame(int pid, struct status s, struct errmsg *msg);

@@ -139,7 +139,7 @@ class GpuSnapshots(GpuCase):
 
     def test_what_is_on_the_device_comes_back(self):
         """There is one device: the snapshot is made when the first instance has ended."""
-        self.node(cuda=12080, driver="570.86.10")
+        self.node(driver="580.65.06")
         cold = self.made("one")
         self.assertEqual(cold, {"text": "what a model has learnt", "device": 0, "gpus": GPUS[0], "visible": GPUS[0]})
         for _ in range(2):
@@ -147,16 +147,16 @@ class GpuSnapshots(GpuCase):
             self.assertEqual((answer["origin"], json.loads(answer["output"])), ("restored", cold))
             self.wait_gone("one")
         row = self.stored("one")
-        self.assertEqual(row["key_gpu_driver"], f"570.86.10, NVIDIA H100 80GB HBM3, {GPUS[0]}")
+        self.assertEqual(row["key_gpu_driver"], f"580.65.06, NVIDIA H100 80GB HBM3, {GPUS[0]}")
 
-        self.says(nvml(0, "570.124.06", 12080))
+        self.says(nvml(0, "580.95.05", 13000))
         self.cluster.kill("n1")
         self.cluster.restart("n1")
-        self.showing("n1", lambda r: r["gpu_driver"] == "570.124.06", "the driver is another")
+        self.showing("n1", lambda r: r["gpu_driver"] == "580.95.05", "the driver is another")
         answer = self.cluster.call_json("one")
         self.assertEqual((answer["origin"], json.loads(answer["output"])), ("cold", cold))
         text = self.cluster.skep("why", answer["invocation"]).stdout.decode()
-        self.assertIn("GPU driver: it was created with 570.86.10 and this node has 570.124.06", text)
+        self.assertIn("GPU driver: it was created with 580.65.06 and this node has 580.95.05", text)
         wait_for(lambda: self.why("one") == "from memory", "another one is made", DEADLINE)
 
     def test_it_comes_back_on_another_device(self):
@@ -254,9 +254,9 @@ class GpuSnapshots(GpuCase):
         self.assertGreaterEqual(codes.count(0), 5, codes)
 
     def test_a_driver_that_cannot_do_it_is_named(self):
-        self.node(driver="535.54.03", cuda=12020)
+        self.node(driver="575.57.08", cuda=12090)
         why = self.refusal("old", PROGRAM)
-        self.assertIn("the driver 535.54.03 cannot park GPU memory: it has CUDA 12.2, not 12.8", why)
+        self.assertIn("GPU snapshots need driver 580, and this node has 575.57.08", why)
 
     def test_a_driver_that_hangs_ends_with_the_agent(self):
         self.node()

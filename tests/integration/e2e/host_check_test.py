@@ -123,10 +123,12 @@ class HostCheck(unittest.TestCase):
         self.expect(rows["cuda-snapshot 0"], "warning", "cuMemcpyDtoH_v2: error (719)")
         self.assertNotIn("cuda-move 0,1", rows)
         self.driver.describe("mode=3")
-        self.driver.report("driver=570.86.10", "cuda=12080")
+        self.driver.report("1.name=NVIDIA T4")
         rows = self.check()
         self.expect(rows["cuda-snapshot 0"], "passed", "with several processes")
-        self.expect(rows["cuda-move 0"], "skipped", "needs driver 580")
+        self.expect(rows["cuda-move 0"], "skipped", "two free GPUs of one model")
+        self.driver.report("driver=575.57.08", "cuda=12090")
+        self.assertIn("GPU snapshots need driver 580", self.check()["cuda-snapshot 0"]["detail"])
 
     def test_a_failure_in_the_cell_alone_points_at_skep(self):
         self.driver.describe("cuInit=304")

@@ -11,11 +11,13 @@
 
 #include <dlfcn.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
@@ -197,6 +199,39 @@ static bool holds_device(const struct world *w)
 static struct status park(struct world *w)
 {
     return cuda_park(&w->cuda, w->pid, LOCK_MS, &w->msg);
+}
+
+/* Maps a file that has the name of that version's libcuda. */
+static void *libcuda_map(const char *version)
+{
+    char directory[] = "/tmp/skep-cuda.XXXXXX", path[TEXT_BYTES];
+    assert_non_null(mkdtemp(directory));
+    (void)snprintf(path, sizeof path, "%s/libcuda.so.%s", directory, version);
+    const int fd = open(path, O_RDONLY | O_CREAT | O_CLOEXEC, 0600);
+    void *mapping = mmap(NULL, 1, PROT_READ, MAP_PRIVATE, fd, 0);
+    assert_true(mapping != MAP_FAILED && close(fd) == 0);
+    assert_true(unlink(path) == 0 && rmdir(directory) == 0);
+    return mapping;
+}
+
+static void a_process_with_another_libcuda_is_refused(void **state)
+{
+    struct world w;
+    (void)state;
+    void *theirs = libcuda_map("615.71.09");
+    open_world(&w, true);
+    assert_int_equal(munmap(theirs, 1), 0);
+    void *ours = libcuda_map("580.95.05");
+    assert_int_equal(park(&w).code, STATUS_UNSUPPORTED);
+    assert_string_equal(
+        w.msg.text, "it uses libcuda 615.71.09, but a snapshot needs the node's libcuda 580.95.05");
+    assert_true(holds_device(&w));
+    assert_int_equal(munmap(ours, 1), 0);
+    ours = libcuda_map("615.71.09");
+    assert_int_equal(park(&w).code, STATUS_OK);
+    assert_int_equal(munmap(ours, 1), 0);
+    end_other(&w);
+    close_world(&w, 0);
 }
 
 /* ---- A model server ---- */
@@ -519,6 +554,7 @@ int main(void)
         cmocka_unit_test(it_comes_back_on_another_device_where_a_pair_says_so),
         cmocka_unit_test(a_process_without_device_memory_is_left_alone),
         cmocka_unit_test(the_drivers_errors_are_told),
+        cmocka_unit_test(a_process_with_another_libcuda_is_refused),
         cmocka_unit_test(all_processes_with_cuda_are_parked_together),
         cmocka_unit_test(a_move_needs_a_pair_for_each_device),
         cmocka_unit_test(no_rank_is_parked_unless_all_are_locked),

@@ -41,7 +41,7 @@ static enum parked_fit fit(const struct gpu_inventory *i, const char *from, cons
 
 static void it_says_what_it_was_made_on(void **state)
 {
-    const struct gpu_inventory i = node("580.1", "12.8");
+    const struct gpu_inventory i = node("580.1", "13.0");
     const struct text two[] = {{.text = "GPU-a"}, {.text = "GPU-b"}};
     const struct text mig = {.text = "MIG-m"};
     char made[PARKED_TEXT_BYTES];
@@ -65,7 +65,7 @@ static void it_says_what_it_was_made_on(void **state)
 static void what_cannot_be_parked_is_refused(void **state)
 {
     const struct gpu_inventory i = node("580.1", "13.0");
-    const struct gpu_inventory old = node("535.54.03", "12.2");
+    const struct gpu_inventory old = node("575.57.08", "12.9");
     const struct gpu_inventory silent = {.state = GPU_STATE_SILENT};
     const struct gpu_inventory simulated = {.state = GPU_STATE_SIMULATED};
     const struct text mixed[] = {{.text = "GPU-a"}, {.text = "GPU-t"}};
@@ -81,23 +81,19 @@ static void what_cannot_be_parked_is_refused(void **state)
     assert_int_equal(parked_write(&silent, mixed, 1, made, &msg).code, STATUS_UNAVAILABLE);
     assert_int_equal(parked_write(&simulated, mixed, 1, made, &msg).code, STATUS_UNSUPPORTED);
     assert_int_equal(parked_write(&old, mixed, 1, made, &msg).code, STATUS_UNSUPPORTED);
-    assert_string_equal(msg.text,
-                        "the driver 535.54.03 cannot park GPU memory: it has CUDA 12.2, not 12.8");
+    assert_string_equal(msg.text, "GPU snapshots need driver 580, and this node has 575.57.08");
 }
 
-static void another_device_needs_a_driver_that_moves_memory(void **state)
+static void memory_moves_between_gpus_but_not_between_mig_instances(void **state)
 {
     const struct gpu_inventory new = node("580.1", "13.0");
-    const struct gpu_inventory old = node("580.1", "12.8");
     struct errmsg why;
     (void)state;
     assert_int_equal(fit(&new, "GPU-a", "GPU-a", &why), PARKED_FITS);
     assert_int_equal(fit(&new, "GPU-a", "GPU-b", &why), PARKED_MOVES);
-    assert_int_equal(fit(&old, "GPU-a", "GPU-a", &why), PARKED_FITS);
-    assert_int_equal(fit(&old, "GPU-a", "GPU-b", &why), PARKED_ELSEWHERE);
-    assert_non_null(strstr(why.text, "created on GPU-a"));
     assert_int_equal(fit(&new, "MIG-m", "MIG-m", &why), PARKED_FITS);
     assert_int_equal(fit(&new, "MIG-m", "MIG-n", &why), PARKED_ELSEWHERE);
+    assert_non_null(strstr(why.text, "created on MIG-m"));
 }
 
 static void another_kind_or_driver_does_not_fit(void **state)
@@ -118,7 +114,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(it_says_what_it_was_made_on),
         cmocka_unit_test(what_cannot_be_parked_is_refused),
-        cmocka_unit_test(another_device_needs_a_driver_that_moves_memory),
+        cmocka_unit_test(memory_moves_between_gpus_but_not_between_mig_instances),
         cmocka_unit_test(another_kind_or_driver_does_not_fit),
     };
     return cmocka_run_group_tests_name("parked", tests, NULL, NULL);
