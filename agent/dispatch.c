@@ -144,6 +144,12 @@ static void env_surge(void *data)
     heartbeat_hurry(data);
 }
 
+static void env_gpu_doubt(void *data, const char *uuid)
+{
+    struct agent *a = data;
+    agent_gpus_doubt(a->gpus, uuid, agent_now_us());
+}
+
 static void env_renew(void *data, const struct attempt_report *hold, uint32_t left_ms)
 {
     struct agent *a = data;
@@ -839,6 +845,7 @@ struct agent_env dispatch_core(struct agent *a)
         .cancel = env_cancel,
         .lease = env_lease,
         .surge = env_surge,
+        .gpu_doubt = env_gpu_doubt,
         .renew = env_renew,
         .answer = env_answer,
         .stream = env_stream,

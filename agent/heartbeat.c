@@ -172,7 +172,12 @@ void heartbeat_soon(struct agent *a)
 
 void heartbeat_look_soon(struct agent *a)
 {
-    if (!a->stopping && spare_gpus_tell(&a->spare)) {
+    if (a->stopping) {
+        return;
+    }
+    const bool is_awaited =
+        agent_gpus_look_ms(a->gpus) > 0 && !uv_is_active((const uv_handle_t *)&a->look);
+    if (spare_gpus_tell(&a->spare) || is_awaited) {
         (void)uv_timer_start(&a->look, on_look, agent_gpus_look_ms(a->gpus), 0);
     }
 }

@@ -13,10 +13,12 @@ skep_library(cell_builder
     clock.c
     confine.c
     cpu_topology.c
+    driver_layer.c
     gpu_files.c
     hosts_file.c
     launch.c
     layer_stack.c
+    loader_cache.c
     mount_point.c
     namespace_user.c
     plan.c

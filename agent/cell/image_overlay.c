@@ -1,6 +1,7 @@
 #include "agent/cell/image_overlay.h"
 
 #include "agent/cell/id_map.h"
+#include "common/check.h"
 #include "common/cleanup.h"
 #include "common/file.h"
 
@@ -78,16 +79,23 @@ static bool point_mount(unsigned long flags, const char *options)
 /* With `volatile`, fsync costs nothing: the files end with the instance. */
 bool image_overlay_mount(struct image_overlay *o, const char *upper, bool has_index)
 {
-    char options[192 + sizeof o->names];
-    const char *work = o->top != NULL ? "work.2" : "work";
+    char options[192 + sizeof o->tops + sizeof o->names], work[32];
     if (o->count == 0 && (mkdir("empty", 0755) != 0 || !image_overlay_add(o, "empty"))) {
         return false;
     }
+    (void)snprintf(work, sizeof work, "%s.work", upper);
     (void)snprintf(options, sizeof options,
-                   "upperdir=%s,workdir=%s,volatile," OPTIONS ",index=%s,lowerdir=%s%s%s", upper,
-                   work, has_index ? "on" : "off", o->top != NULL ? o->top : "",
-                   o->top != NULL ? ":" : "", o->names);
+                   "upperdir=%s,workdir=%s,volatile," OPTIONS ",index=%s,lowerdir=%s%s", upper,
+                   work, has_index ? "on" : "off", o->tops, o->names);
     return upper_make(upper, o->owners) && mkdir(work, 0700) == 0 && point_mount(0, options);
+}
+
+bool image_overlay_lower(struct image_overlay *o, const char *upper)
+{
+    char tops[sizeof o->tops];
+    CHECK(snprintf(tops, sizeof tops, "%s:%s", upper, o->tops) < (int)sizeof tops);
+    memcpy(o->tops, tops, sizeof tops);
+    return umount2(IMAGE_OVERLAY_POINT, 0) == 0;
 }
 
 /* ---- A read-only root ---- */

@@ -21,7 +21,7 @@ struct image_overlay {
     struct host_ids owners; /* what that namespace maps them to */
     unsigned count;
     char names[(CELL_ROOT_LAYERS_MAX + 2) * sizeof ":999"];
-    const char *top; /* a former upper directory that lies above the images, or NULL */
+    char tops[32]; /* former upper directories above the images, each followed by a colon */
 };
 
 /* These add lower directories, from top to bottom. The tree is attached nowhere. */
@@ -33,6 +33,8 @@ NODISCARD struct status image_overlay_add_root(struct image_overlay *o,
  * the hard links of lower files together, but an upper directory that has one cannot become a
  * layer. */
 bool image_overlay_mount(struct image_overlay *o, const char *upper, bool has_index);
+/* Unmounts the overlay. In the next, that upper directory is the top one of the lower. */
+bool image_overlay_lower(struct image_overlay *o, const char *upper);
 
 /* If the root is a read-only stack, enters a mount namespace in which spec->root shows all of it.
  * Processes that start before image_overlay_leave inherit that view. Call it after a success. */

@@ -4,6 +4,7 @@
 #include "agent/cell/common/cell_oom.h"
 #include "agent/cell/common/fd_packet.h"
 #include "agent/cell/common/id_range.h"
+#include "agent/cell/driver_layer.h"
 #include "agent/cell/id_map.h"
 #include "agent/cell/image_overlay.h"
 #include "agent/cell/root_scan.h"
@@ -487,8 +488,12 @@ static struct status launch_on_root(const struct cell_spec *spec, int channel_fd
     CHECK(cgroup->count == 0);
     uint32_t uid = 0;
     TRY(uid_choose(spec, &uid, msg));
+    char driver[PATH_MAX] = "";
+    if (spec->driver_links_count > 0 && spec->writable_root == 0) {
+        TRY(driver_layer_make(spec, driver, msg));
+    }
     struct root_scan scan;
-    TRY(status_prefix(msg, root_scan(spec, &scan, msg), "step root"));
+    TRY(status_prefix(msg, root_scan(spec, driver, &scan, msg), "step root"));
     struct plan_facts facts = {
         .entries = scan.entries,
         .entries_count = scan.count,

@@ -40,6 +40,17 @@ static bool stack_add(struct stack *s, const char *source)
     return true;
 }
 
+/* good: every stack_add has succeeded. */
+static int stack_finish(struct stack *s, bool good, const char *at)
+{
+    const unsigned long flags = MS_RDONLY | MS_NOSUID | MS_NODEV;
+    const int error = good && mount("layers", at, "overlay", flags, s->options) == 0 ? 0 : errno;
+    while (s->count > 0) {
+        (void)close(s->fds[--s->count]);
+    }
+    return error;
+}
+
 bool layer_stack_is_needed(const struct cell_spec *spec, const struct cell_mount *top)
 {
     for (size_t i = 0; i < spec->layers_count; i++) {
@@ -59,10 +70,12 @@ int layer_stack_mount(const struct cell_spec *spec, const struct cell_mount *top
         const struct cell_mount *layer = &spec->layers[i];
         good = strcmp(layer->target, top->target) != 0 || stack_add(&s, layer->source);
     }
-    good = good && mount("layers", at, "overlay", MS_RDONLY | MS_NOSUID | MS_NODEV, s.options) == 0;
-    const int error = good ? 0 : errno;
-    while (s.count > 0) {
-        (void)close(s.fds[--s.count]);
-    }
-    return error;
+    return stack_finish(&s, good, at);
+}
+
+int layer_stack_cover(const char *top, const char *below)
+{
+    struct stack s = {.options = OPTIONS};
+    const bool good = stack_add(&s, top) && stack_add(&s, below);
+    return stack_finish(&s, good, top);
 }

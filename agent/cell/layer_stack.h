@@ -13,5 +13,7 @@
 bool layer_stack_is_needed(const struct cell_spec *spec, const struct cell_mount *top);
 /* Mounts the stack on the directory `at`, and returns 0 or an errno. Needs /proc. */
 int layer_stack_mount(const struct cell_spec *spec, const struct cell_mount *top, const char *at);
+/* The same for two directories. The stack is mounted on the top one. */
+int layer_stack_cover(const char *top, const char *below);
 
 #endif

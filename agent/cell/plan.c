@@ -92,6 +92,17 @@ static uint32_t add_tree(struct builder *b, const char *source, uint32_t flags)
     return tree;
 }
 
+static uint32_t add_entry(struct builder *b, const struct root_entry *e)
+{
+    const uint32_t tree = (uint32_t)b->plan.trees_count++;
+    add(b, (struct step){.kind = e->layer != NULL ? STEP_OPEN_COVERED : STEP_OPEN_TREE,
+                         .path = e->source,
+                         .text = e->layer,
+                         .tree = tree,
+                         .flags = STEP_ALLOW_EXEC | (e->optional ? STEP_OPTIONAL : 0)});
+    return tree;
+}
+
 static uint32_t add_mount(struct builder *b, const struct cell_spec *spec, size_t index)
 {
     const struct cell_mount *m = &spec->mounts[index];
@@ -175,8 +186,7 @@ static void add_sources(struct builder *b, const struct cell_spec *spec,
     for (size_t i = 0; i < facts->entries_count; i++) {
         const struct root_entry *e = &facts->entries[i];
         if (entry_is_mounted(e)) {
-            trees->entries[i] =
-                add_tree(b, e->source, STEP_ALLOW_EXEC | (e->optional ? STEP_OPTIONAL : 0));
+            trees->entries[i] = add_entry(b, e);
         }
     }
     for (size_t i = 0; i < spec->mounts_count; i++) {

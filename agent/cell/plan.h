@@ -36,6 +36,7 @@ enum {
     X(PRIVATE_MOUNTS, "private mounts")                                                            \
     X(OPEN_TREE, "open_tree")                                                                      \
     X(OPEN_STACK, "mount the overlay of")                                                          \
+    X(OPEN_COVERED, "open_tree")                                                                   \
     X(OPEN_WORKDIR, "prepare the writable")                                                        \
     X(IDENTITY, "become the cell's user")                                                          \
     X(KEYRING, "session keyring")                                                                  \
@@ -96,10 +97,11 @@ struct step {
     enum step_kind kind;
     /* what is made or mounted, inside the cell; of OPEN_TREE: the source outside */
     const char *path;
-    const char *text; /* link target, file content, tmpfs options, host name */
-    uint32_t tree;    /* OPEN_TREE fills this slot, ATTACH empties it; COVER: of what was given */
-    uint32_t flags;   /* enum step_flags */
-    int resource;     /* RLIMIT; OPEN_TREE, WRITABLE_ROOT: an inherited mount, or 0 */
+    /* link target, file content, tmpfs options, host name; OPEN_COVERED: the layer above */
+    const char *text;
+    uint32_t tree;  /* OPEN_TREE fills this slot, ATTACH empties it; COVER: of what was given */
+    uint32_t flags; /* enum step_flags */
+    int resource;   /* RLIMIT; OPEN_TREE, WRITABLE_ROOT: an inherited mount, or 0 */
     /* RLIMIT: the hard limit; FILTER: the cell's memory; IDENTITY: the ID; SECUREBITS: the bits;
      * BOUNDING, CAPABILITIES: the capabilities that stay */
     uint64_t value;
@@ -131,6 +133,7 @@ struct root_entry {
     bool optional;
     char *path;   /* inside the cell */
     char *source; /* outside; of a link: what it points to; NULL for MADE_DIR */
+    char *layer;  /* of a DIR: a directory outside that lies above the source, or NULL */
     bool extra;   /* of the machine's /etc: programs start without it */
 };
 

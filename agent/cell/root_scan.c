@@ -1,6 +1,7 @@
 #include "agent/cell/root_scan.h"
 
 #include "common/cleanup.h"
+#include "common/folders.h"
 #include "common/mem.h"
 
 #include <dirent.h>
@@ -16,6 +17,7 @@ struct scan {
     struct root_scan found;
     size_t capacity;
     const struct cell_spec *spec;
+    const char *layer; /* "": none */
     struct errmsg *msg;
 };
 
@@ -140,6 +142,18 @@ static bool lacks_mount_point(const struct scan *s, const char *source, const ch
     return false;
 }
 
+/* A layer covers only parts of /usr. The other parts then need no overlay, which would slow them,
+ * and which fails where the host has mounts, as it often does in /usr/local. */
+static bool is_split(const struct scan *s, const char *path)
+{
+    char above[PATH_MAX];
+    if (s->layer[0] == '\0' || strcmp(path, "/usr") != 0) {
+        return false;
+    }
+    (void)snprintf(above, sizeof above, "%s%s", s->layer, path);
+    return access(above, F_OK) == 0;
+}
+
 /* source outside becomes path inside. */
 static struct status scan_name(struct scan *s, const char *source, const char *path, bool optional)
 {
@@ -162,8 +176,8 @@ static struct status scan_name(struct scan *s, const char *source, const char *p
         link[size] = '\0';
         return add(s, ENTRY_LINK, path, link, false);
     }
-    if (S_ISDIR(st.st_mode) &&
-        (path_is_above_target(s->spec, path) || lacks_mount_point(s, source, path))) {
+    if (S_ISDIR(st.st_mode) && (path_is_above_target(s->spec, path) ||
+                                lacks_mount_point(s, source, path) || is_split(s, path))) {
         TRY(add(s, ENTRY_MADE_DIR, path, NULL, false));
         return scan_folder(s, source, path);
     }
@@ -256,12 +270,115 @@ static struct status scan_host(struct scan *s)
     return scan_etc(s);
 }
 
-struct status root_scan(const struct cell_spec *spec, struct root_scan *out, struct errmsg *msg)
+bool root_scan_shows(const struct cell_spec *spec, const char *path)
 {
-    struct scan s = {.spec = spec, .msg = msg};
-    struct status status = spec->writable_root != 0 ? status_ok()
-                           : spec->root[0] != '\0'  ? scan_folder(&s, spec->root, "")
-                                                    : scan_host(&s);
+    char name[NAME_MAX + 1];
+    for (size_t i = 0; i < sizeof host_entries / sizeof host_entries[0]; i++) {
+        if (path_is_within(path, host_entries[i].path)) {
+            return true;
+        }
+    }
+    if (!path_is_below(path, "/etc")) {
+        return false;
+    }
+    const char *rest = path + strlen("/etc/");
+    (void)snprintf(name, sizeof name, "%.*s", (int)strcspn(rest, "/"), rest);
+    return etc_is_shown(spec, name);
+}
+
+/* ---- The layer above the root ---- */
+
+static void entry_close(struct root_entry *e)
+{
+    mem_free(e->path);
+    mem_free(e->source);
+    mem_free(e->layer);
+}
+
+static struct root_entry *entry_find(const struct scan *s, const char *path)
+{
+    for (size_t i = 0; i < s->found.count; i++) {
+        if (strcmp(s->found.entries[i].path, path) == 0) {
+            return &s->found.entries[i];
+        }
+    }
+    return NULL;
+}
+
+/* Keeps the order of the other entries. */
+static void entry_remove(struct scan *s, struct root_entry *e)
+{
+    entry_close(e);
+    s->found.count--;
+    memmove(e, e + 1, (size_t)(s->found.entries + s->found.count - e) * sizeof *e);
+}
+
+static struct status layer_folder_merge(struct scan *s, const char *path);
+
+static struct status layer_name_merge(struct scan *s, const char *path)
+{
+    char source[PATH_MAX];
+    struct stat st;
+    (void)snprintf(source, sizeof source, "%s%s", s->layer, path);
+    if (name_is_ours(path) || path_is_target(s->spec, path) || lstat(source, &st) != 0) {
+        return status_ok();
+    }
+    struct root_entry *e = entry_find(s, path);
+    if (e != NULL && e->kind == ENTRY_DIR && S_ISDIR(st.st_mode)) {
+        e->layer = mem_strdup(source);
+        return status_of(e->layer != NULL ? STATUS_OK : STATUS_NOMEM);
+    }
+    if (e != NULL && e->kind == ENTRY_MADE_DIR) {
+        return S_ISDIR(st.st_mode) ? layer_folder_merge(s, path) : status_ok();
+    }
+    if (e != NULL) {
+        entry_remove(s, e);
+    }
+    if (!S_ISDIR(st.st_mode)) {
+        return scan_name(s, source, path, false);
+    }
+    TRY(add(s, ENTRY_MADE_DIR, path, NULL, false));
+    return layer_folder_merge(s, path);
+}
+
+static struct status layer_folder_merge(struct scan *s, const char *path)
+{
+    char source[PATH_MAX];
+    (void)snprintf(source, sizeof source, "%s%s", s->layer, path);
+    DIR *dir = folders_list(AT_FDCWD, source);
+    if (dir == NULL) {
+        return status_fail(s->msg, status_from_errno(errno), "open %s: %s", source,
+                           strerror(errno));
+    }
+    struct status status = status_ok();
+    const struct dirent *entry = NULL;
+    while (status_is_ok(status) && (entry = readdir(dir)) != NULL) {
+        char below[PATH_MAX];
+        const bool is_dot = strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0;
+        if (!is_dot && snprintf(below, sizeof below, "%s/%s", path, entry->d_name) < PATH_MAX) {
+            status = layer_name_merge(s, below);
+        }
+    }
+    (void)closedir(dir);
+    return status;
+}
+
+/* ---- The whole root ---- */
+
+static struct status scan_all(struct scan *s)
+{
+    if (s->spec->writable_root != 0) {
+        return status_ok();
+    }
+    TRY(s->spec->root[0] != '\0' ? scan_folder(s, s->spec->root, "") : scan_host(s));
+    return s->layer[0] != '\0' ? layer_folder_merge(s, "") : status_ok();
+}
+
+struct status root_scan(const struct cell_spec *spec, const char *layer, struct root_scan *out,
+                        struct errmsg *msg)
+{
+    struct scan s = {.spec = spec, .layer = layer, .msg = msg};
+    const struct status status = scan_all(&s);
     if (!status_is_ok(status)) {
         root_scan_close(&s.found);
         return status;
@@ -273,8 +390,7 @@ struct status root_scan(const struct cell_spec *spec, struct root_scan *out, str
 void root_scan_close(struct root_scan *s)
 {
     for (size_t i = 0; i < s->count; i++) {
-        mem_free(s->entries[i].path);
-        mem_free(s->entries[i].source);
+        entry_close(&s->entries[i]);
     }
     mem_free(s->entries);
     *s = (struct root_scan){0};

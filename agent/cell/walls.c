@@ -132,6 +132,17 @@ static int do_OPEN_STACK(struct builder *b, const struct step *s)
     return error != 0 ? error : errno_of(umount2(top->source, MNT_DETACH));
 }
 
+/* An overlay cannot have a directory of the host that has mounts below it. Such a directory stays
+ * as it is: the driver is then found through the loader's cache and the variables. */
+static int do_OPEN_COVERED(struct builder *b, const struct step *s)
+{
+    struct step copy = *s;
+    if (layer_stack_cover(s->text, s->path) == 0) {
+        copy.path = s->text;
+    }
+    return do_OPEN_TREE(b, &copy);
+}
+
 static int do_OPEN_WORKDIR(struct builder *b, const struct step *s)
 {
     struct workdir_trees made = {-1, -1};

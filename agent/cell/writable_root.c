@@ -1,5 +1,6 @@
 #include "agent/cell/writable_root.h"
 
+#include "agent/cell/driver_layer.h"
 #include "agent/cell/id_map.h"
 #include "agent/cell/image_overlay.h"
 #include "agent/cell/mount_point.h"
@@ -134,6 +135,26 @@ static struct status overlay_make(const struct cell_spec *spec, struct image_ove
     return points_make(root, spec, &o->owners, msg);
 }
 
+/* The driver's layer is a lower one, so that it reaches no snapshot and no saved image. */
+static struct status driver_layer_add(const struct cell_spec *spec, struct image_overlay *o,
+                                      struct errmsg *msg)
+{
+    if (spec->driver_links_count == 0) {
+        return status_ok();
+    }
+    const int root = image_overlay_mount(o, "driver", false)
+                         ? open(IMAGE_OVERLAY_POINT, O_PATH | O_CLOEXEC)
+                         : -1;
+    if (root < 0) {
+        return file_error(msg, STEP " mount", "the overlay");
+    }
+    const struct status written = driver_layer_write(spec, root, &o->owners, msg);
+    (void)close(root);
+    TRY(written);
+    return image_overlay_lower(o, "driver") ? status_ok()
+                                            : file_error(msg, STEP " unmount", "the overlay");
+}
+
 /* The first upper directory takes the mount points, and then becomes a lower one. */
 static struct status step_overlay_make(const struct cell_spec *spec, struct image_overlay *o,
                                        struct errmsg *msg)
@@ -142,8 +163,7 @@ static struct status step_overlay_make(const struct cell_spec *spec, struct imag
         .spec = spec, .ids = o->ids, .owners = o->owners};
     TRY(step_mounts_open(&mounts, msg));
     TRY(overlay_make(spec, o, "points", &mounts, msg));
-    o->top = "points";
-    if (umount2(IMAGE_OVERLAY_POINT, 0) != 0 || !image_overlay_mount(o, "upper", false)) {
+    if (!image_overlay_lower(o, "points") || !image_overlay_mount(o, "upper", false)) {
         return file_error(msg, STEP " mount", "the overlay");
     }
     return step_mounts_attach(&mounts, IMAGE_OVERLAY_POINT, msg);
@@ -168,6 +188,7 @@ static struct status root_make(const struct cell_spec *spec, uint32_t first_id, 
         return file_error(msg, STEP " mount", "the top layer");
     }
     TRY(status_prefix(msg, image_overlay_add_root(&o, spec, msg), "step writable root"));
+    TRY(driver_layer_add(spec, &o, msg));
     TRY(spec->build_step != 0 ? step_overlay_make(spec, &o, msg)
                               : overlay_make(spec, &o, "upper", NULL, msg));
     if (workdir_find(spec) != NULL &&

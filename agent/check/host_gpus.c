@@ -56,35 +56,37 @@ static const struct gpu_inventory *reading_get(struct host_rig *rig)
     return NULL;
 }
 
+enum holder { HOLDER_NONE, HOLDER_INSTANCE, HOLDER_AGENT_CHECK };
+
 /* An instance holds its devices even while it has no CUDA context. */
-static bool instance_holds(const struct host_rig *rig, const char *uuid)
+static enum holder holder_find(const struct host_rig *rig, const char *uuid)
 {
     if (rig->options->config->data == NULL) {
-        return false;
+        return HOLDER_NONE;
     }
     char path[PATH_MAX];
     (void)snprintf(path, sizeof path, "%s/instances", rig->options->config->data);
     DIR *directory = opendir(path);
-    bool held = false;
-    for (const struct dirent *e; directory != NULL && !held && (e = readdir(directory)) != NULL;) {
+    enum holder holder = HOLDER_NONE;
+    for (const struct dirent *e; directory != NULL && (e = readdir(directory)) != NULL;) {
         char folder[PATH_MAX + NAME_MAX + 2];
         struct instance_meta meta;
         struct cell_pid pid;
         (void)snprintf(folder, sizeof folder, "%s/%s", path, e->d_name);
-        /* The agent's own CUDA check creates no context, and is repeated on a GPU that fails. */
         if (!status_is_ok(instance_meta_read(folder, &meta, NULL)) ||
-            instance_meta_is_check(&meta) ||
             (status_is_ok(cell_pid_read(folder, &pid, NULL)) && !cell_pid_is_alive(&pid))) {
             continue;
         }
-        for (size_t k = 0; k < meta.gpus_count; k++) {
-            held = held || strcmp(meta.gpus[k], uuid) == 0;
+        for (size_t k = 0; k < meta.gpus_count && holder != HOLDER_INSTANCE; k++) {
+            if (strcmp(meta.gpus[k], uuid) == 0) {
+                holder = instance_meta_is_check(&meta) ? HOLDER_AGENT_CHECK : HOLDER_INSTANCE;
+            }
         }
     }
     if (directory != NULL) {
         (void)closedir(directory);
     }
-    return held;
+    return holder;
 }
 
 /* CONFLICT: the device is in use. UNAVAILABLE: it is unhealthy or gone. */
@@ -96,8 +98,13 @@ static struct status device_check_free(struct host_rig *rig, const char *uuid, s
         return status_fail(msg, STATUS_UNAVAILABLE, "%s" CHECK_FIX FIX_DRIVER,
                            r == NULL ? "the driver no longer reports the device" : r->why);
     }
-    if (instance_holds(rig, uuid)) {
+    const enum holder holder = holder_find(rig, uuid);
+    if (holder == HOLDER_INSTANCE) {
         return status_fail(msg, STATUS_CONFLICT, "in use by an instance");
+    }
+    /* The agent repeats its check on a GPU that fails, and such a GPU must not be skipped. */
+    if (holder == HOLDER_AGENT_CHECK) {
+        return status_ok();
     }
     const uint32_t computing = r->processes - r->graphics;
     if (computing > 0) {
@@ -196,15 +203,9 @@ static bool device_check(struct host_rig *rig, const struct gpu_report *r,
     const bool cell =
         can.cells &&
         in_cell(rig, &(struct cell_run){"cuda-cell", CHECK_STEPS_COMPUTE, "", cell_fix(host)}, &g);
-    if (cell && !agent_gpus_has_cdi(rig->gpus)) {
-        host_rig_note(rig, "cuda-image", g.label, HOST_WARNING,
-                      "the CDI file is missing or stale, so images cannot use the GPU" CHECK_FIX
-                      "run " GPU_CDI_COMMAND);
-    } else if (cell && rig->image[0] != '\0') {
-        (void)in_cell(rig,
-                      &(struct cell_run){"cuda-image", CHECK_STEPS_COMPUTE, rig->image,
-                                         "run " GPU_CDI_COMMAND},
-                      &g);
+    if (cell && rig->image[0] != '\0') {
+        const struct cell_run run = {"cuda-image", CHECK_STEPS_COMPUTE, rig->image, cell_fix(host)};
+        (void)in_cell(rig, &run, &g);
     }
     return host && cell;
 }

@@ -122,22 +122,20 @@ static bool gpu_record(struct self_check *s, struct gpu_check *g, uint64_t now_u
 /* The root is the host's, where skep-check finds its libc whatever cells.root is. */
 static struct gpu_check *gpu_begin(struct self_check *s, uint64_t now_us)
 {
-    struct usable *usable = agent_gpus_usable(s->gpus);
-    struct text gpu = {usable_take(usable, now_us)};
+    struct text gpu = {agent_gpus_check_begin(s->gpus, now_us)};
     if (gpu.text == NULL) {
         return NULL;
     }
     struct gpu_check *g = mem_zalloc(1, sizeof *g);
     if (g == NULL) {
-        usable_release(usable, gpu.text);
+        agent_gpus_check_end(s->gpus, gpu.text, now_us);
         return NULL;
     }
-    const struct check_order order = {
-        .steps = agent_gpus_mig_by_index(s->gpus, &gpu) ? CHECK_STEPS_UUID : CHECK_STEPS_INIT,
-        .own = {.code = s->runners, .root = ""},
-        .gpus = &gpu,
-        .gpus_count = 1,
-        .timeout_ms = CHECK_CELL_MS_DEFAULT};
+    const struct check_order order = {.steps = CHECK_STEPS_KERNEL,
+                                      .own = {.code = s->runners, .root = ""},
+                                      .gpus = &gpu,
+                                      .gpus_count = 1,
+                                      .timeout_ms = CHECK_CELL_MS_DEFAULT};
     (void)snprintf(g->uuid, sizeof g->uuid, "%s", gpu.text);
     check_cell_start(&g->cell, s->table, &order, now_us);
     LL_PREPEND(s->checks, g);
@@ -155,7 +153,7 @@ static bool gpus_step(struct self_check *s, uint64_t now_us)
         if (g->cell.alive) {
             link = &g->next;
         } else {
-            usable_release(agent_gpus_usable(s->gpus), g->uuid);
+            agent_gpus_check_end(s->gpus, g->uuid, now_us);
             *link = g->next;
             mem_free(g);
         }

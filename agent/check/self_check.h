@@ -1,5 +1,5 @@
 /* The agent's checks of its own node. The node is ready after a cell has started, and offers a GPU
- * after cuInit has succeeded on it in a cell (agent/gpu/usable.h). Failed checks are repeated.
+ * after a kernel has run on it in a cell (agent/gpu/usable.h). Failed checks are repeated.
  *
  * The cells belong to no function, and count against no capacity.
  *

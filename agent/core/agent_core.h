@@ -97,6 +97,9 @@ struct agent_env {
     struct status (*lease)(void *data, struct id128 instance, uint64_t until_us);
     /* Called when the load of an instance has surged (surge.h). May be NULL. */
     void (*surge)(void *data);
+    /* Called for each device of an instance that could not start, has ended unasked, or has ended
+     * after a failed attempt. The device may be the cause. May be NULL. */
+    void (*gpu_doubt)(void *data, const char *uuid);
     /* Records the new timeout of a hold for the next agent process. May be NULL. */
     void (*renew)(void *data, const struct attempt_report *hold, uint32_t left_ms);
     /* Called when a leader is accepted, and when the leader repeats itself: with its schedulers and

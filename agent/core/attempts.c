@@ -545,6 +545,7 @@ void agent_core_result(struct agent_core *c, uint64_t now_us, const struct resul
     struct result whole = *r;
     char text[INSTANCE_MESSAGE_BYTES + 32];
     whole.run_us = now_us - a->begun_us;
+    i->last_failed = r->code == STATUS_FAILED || a->verdict == STATUS_TIMEOUT;
     if (a->lease_us != 0 && (a->verdict != STATUS_OK || (i->killed && r->code != STATUS_OK))) {
         /* A runner may answer while the handler's threads still write, so only the end of the
          * instance ends the attempt. */

@@ -97,6 +97,7 @@ struct core_instance {
      * stop has been passed on. */
     uint64_t due_us;
     bool overrun;     /* something runs there that is over for everybody else: no more work */
+    bool last_failed; /* its last attempt failed or timed out */
     bool stop_asked;  /* by a leader */
     bool stop_passed; /* to the environment */
     bool killed;
@@ -300,6 +301,7 @@ NODISCARD struct status core_gpus_check(const struct agent_core *c, const struct
 NODISCARD struct status core_gpus_hold(struct agent_core *c, struct core_instance *i,
                                        const struct text *gpus, size_t count);
 void core_gpus_let_go(struct agent_core *c, struct core_instance *i);
+void core_gpus_doubt(const struct agent_core *c, const struct core_instance *i);
 
 /* attempts.c */
 struct core_attempt *core_attempt_find(const struct agent_core *c, struct id128 invocation,

@@ -133,6 +133,13 @@ void core_gpus_let_go(struct agent_core *c, struct core_instance *i)
     i->gpus_count = 0;
 }
 
+void core_gpus_doubt(const struct agent_core *c, const struct core_instance *i)
+{
+    for (size_t k = 0; c->env.gpu_doubt != NULL && k < i->gpus_count; k++) {
+        c->env.gpu_doubt(c->env.data, i->gpus[k].text);
+    }
+}
+
 uint64_t agent_core_gpu_changes(const struct agent_core *c)
 {
     return c->gpu_changes;

@@ -292,6 +292,7 @@ void core_start(struct agent_core *c, uint64_t now_us, const struct start *s)
     status = c->env.start(c->env.data, s, &msg);
     if (!status_is_ok(status)) {
         c->stats.starts_failed++;
+        core_gpus_doubt(c, i);
         instance_free(c, i);
         absent_event(c, s, s->instance, status.code, msg.text);
         return;
@@ -570,6 +571,9 @@ void agent_core_instance_ended(struct agent_core *c, uint64_t now_us, struct id1
     core_attempts_crash(c, now_us, i, ours, i->message);
     CHECK(i->inflight == 0);
     core_requests_instance_end(c, i);
+    if (!i->stop_asked || i->last_failed) {
+        core_gpus_doubt(c, i);
+    }
     instance_event(c, i, code);
     instance_free(c, i);
 }

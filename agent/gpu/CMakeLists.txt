@@ -7,12 +7,12 @@ skep_library(agent_gpu
     clean.c
     cuda_compat.c
     devices.c
+    driver_files.c
     gpu.c
     gpu_metrics.c
     inject.c
     inject_mounts.c
     inject_nodes.c
-    inject_root.c
     modprobe.c
     nvml.c
     parked.c

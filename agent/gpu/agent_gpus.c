@@ -2,7 +2,6 @@
 
 #include "agent/gpu/clean.h"
 #include "agent/gpu/cuda_compat.h"
-#include "common/hash.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "proto/node_checks.h"
@@ -26,10 +25,7 @@ struct agent_gpus {
     struct gpu *gpu;
     struct clean clean;
     struct usable usable;
-    uint64_t stamp; /* of the driver's version and the CDI files */
-    uint64_t setup; /* counts the changes of the stamp and of no_cdi */
-    uint64_t cdi_due_us;
-    bool no_cdi;
+    uint64_t stamp;                 /* of gpu_sources_stamp */
     char *folders[CDI_FOLDERS_MAX]; /* of CDI files */
     size_t folders_count;
     uint32_t look_ms; /* 0: no device is checked */
@@ -103,11 +99,6 @@ void agent_gpus_close(struct agent_gpus *g)
 struct gpu_inventory *agent_gpus_inventory(const struct agent_gpus *g)
 {
     return gpu_inventory(g->gpu);
-}
-
-struct usable *agent_gpus_usable(struct agent_gpus *g)
-{
-    return &g->usable;
 }
 
 struct gpu *agent_gpus_reader(const struct agent_gpus *g)
@@ -220,34 +211,13 @@ void agent_gpus_use(struct agent_gpus *g, const char *const *uuids, size_t count
     g->fresh = true;
 }
 
-static struct gpu_sources sources_of(const struct agent_gpus *g, bool host_root)
+static struct gpu_sources sources_of(const struct agent_gpus *g)
 {
-    return (struct gpu_sources){.folders = (const char *const *)g->folders,
-                                .folders_count = g->folders_count,
-                                .host_root = host_root};
-}
-
-bool agent_gpus_has_cdi(const struct agent_gpus *g)
-{
-    const struct gpu_sources sources = sources_of(g, false);
-    return gpu_has_cdi(&sources);
-}
-
-/* An upgrade of the driver removes the libraries that an unchanged CDI file names, so the files are
- * also read from time to time. */
-static void setup_follow(struct agent_gpus *g, const struct gpu_inventory *i, uint64_t now_us)
-{
-    const struct gpu_sources sources = sources_of(g, false);
-    const uint64_t stamp = hash_fnv1a(gpu_cdi_stamp(&sources), i->driver, strlen(i->driver));
-    if (stamp != g->stamp || now_us >= g->cdi_due_us) {
-        const bool no_cdi = !gpu_has_cdi(&sources);
-        const bool changed = stamp != g->stamp || no_cdi != g->no_cdi;
-        g->setup += changed;
-        g->fresh = g->fresh || changed;
-        g->stamp = stamp;
-        g->no_cdi = no_cdi;
-        g->cdi_due_us = now_us + GPU_RETRY_MS_DEFAULT * UINT64_C(1000);
-    }
+    return (struct gpu_sources){
+        .folders = (const char *const *)g->folders,
+        .folders_count = g->folders_count,
+        .driver = {gpu_driver_directory(g->gpu), gpu_inventory(g->gpu)->driver},
+    };
 }
 
 /* Brings the inventory up to date. True: a device's availability has changed. */
@@ -257,20 +227,44 @@ static bool inventory_judge(struct agent_gpus *g, uint64_t now_us)
     struct gpu_inventory *i = gpu_inventory(g->gpu);
     bool judged = clean_read(&g->clean, i, gpu_seen(g->gpu));
     if (i->state == GPU_STATE_OK) {
-        setup_follow(g, i, now_us);
+        const struct gpu_sources sources = sources_of(g);
+        g->stamp = gpu_sources_stamp(&sources);
     }
-    judged = usable_read(&g->usable, i, &g->clean, g->setup) || judged;
-    i->no_cdi = g->no_cdi && i->gpus_count > 0;
+    judged = usable_read(&g->usable, i, &g->clean, g->stamp) || judged;
     const bool tell = judged || g->fresh;
     g->fresh = tell || polled;
     return tell;
+}
+
+void agent_gpus_doubt(struct agent_gpus *g, const char *uuid, uint64_t now_us)
+{
+    usable_doubt(&g->usable, uuid);
+    g->fresh = true;
+    (void)inventory_judge(g, now_us);
+}
+
+const char *agent_gpus_check_begin(struct agent_gpus *g, uint64_t now_us)
+{
+    const char *uuid = usable_take(&g->usable, now_us);
+    if (uuid != NULL) {
+        clean_lend(&g->clean, uuid);
+    }
+    return uuid;
+}
+
+void agent_gpus_check_end(struct agent_gpus *g, const char *uuid, uint64_t now_us)
+{
+    clean_take_back(&g->clean, uuid, gpu_refresh(g->gpu));
+    usable_release(&g->usable, uuid);
+    g->look_ms = AGENT_GPUS_LOOK_MS_MIN;
+    (void)inventory_judge(g, now_us);
 }
 
 void agent_gpus_checked(struct agent_gpus *g, const char *uuid, const char *why, const char *fix,
                         uint64_t now_us)
 {
     if (why == NULL) {
-        LOG_INFO("CUDA starts in a cell", LOG_STR("gpu", uuid));
+        LOG_INFO("a CUDA kernel runs in a cell", LOG_STR("gpu", uuid));
     }
     usable_record(&g->usable, uuid, why, fix, now_us);
     g->fresh = true;
@@ -333,12 +327,12 @@ static void wanted_of(const struct agent_gpus *g, const struct gpu_report *r,
 }
 
 static struct status edits_get(const struct agent_gpus *g, const struct text *gpus, size_t count,
-                               bool host_root, struct gpu_edits *out, struct errmsg *msg)
+                               struct gpu_edits *out, struct errmsg *msg)
 {
     const struct gpu_inventory *i = gpu_inventory(g->gpu);
     struct gpu_wanted wanted[GPUS_MAX];
     struct index_text indexes[GPUS_MAX];
-    struct errmsg broken = {{0}};
+    struct errmsg skipped = {{0}};
     *out = (struct gpu_edits){0};
     for (size_t k = 0; k < count && k < GPUS_MAX; k++) {
         const struct gpu_report *r = gpu_report_find(i, gpus[k].text);
@@ -348,35 +342,24 @@ static struct status edits_get(const struct agent_gpus *g, const struct text *gp
         }
         wanted_of(g, r, &indexes[k], &wanted[k]);
     }
-    const struct gpu_sources sources = sources_of(g, host_root);
-    struct status status = gpu_inject(&sources, wanted, count, out, &broken, msg);
-    if (broken.text[0] != '\0') {
-        LOG_WARN("CDI file skipped", LOG_STR("why", broken.text));
+    const struct gpu_sources sources = sources_of(g);
+    struct status status = gpu_inject(&sources, wanted, count, out, &skipped, msg);
+    if (skipped.text[0] != '\0') {
+        LOG_WARN("CDI file skipped", LOG_STR("why", skipped.text));
     }
     return status;
 }
 
-/* The inventory has all of the start's devices. */
-static uint32_t compat_driver_of(const struct gpu_inventory *i, const struct start *s)
-{
-    for (size_t k = 0; k < s->gpus_count; k++) {
-        if (!cuda_compat_card_accepts(gpu_report_find(i, s->gpus[k].text)->model)) {
-            return 0;
-        }
-    }
-    return cuda_compat_branch(i->driver);
-}
-
-struct status agent_gpus_inject(const struct agent_gpus *g, const struct start *s, bool host_root,
+struct status agent_gpus_inject(const struct agent_gpus *g, const struct start *s,
                                 struct gpu_edits *out, struct errmsg *msg)
 {
     *out = (struct gpu_edits){0};
     if (s->gpus_count == 0 || gpu_inventory(g->gpu)->state == GPU_STATE_SIMULATED) {
         return status_ok();
     }
-    TRY(edits_get(g, s->gpus, s->gpus_count, host_root, out, msg));
+    TRY(edits_get(g, s->gpus, s->gpus_count, out, msg));
     if (out->edits.cuda_compat) {
-        out->compat_driver = compat_driver_of(gpu_inventory(g->gpu), s);
+        out->compat_driver = cuda_compat_driver(gpu_inventory(g->gpu), s);
     }
     LOG_INFO("GPUs assigned", LOG_STR("function", s->spec->name), LOG_UINT("gpus", s->gpus_count),
              LOG_UINT("nodes", out->edits.nodes_count), LOG_UINT("mounts", out->edits.mounts_count),
@@ -385,34 +368,13 @@ struct status agent_gpus_inject(const struct agent_gpus *g, const struct start *
     return status_ok();
 }
 
-bool agent_gpus_mig_by_index(const struct agent_gpus *g, const struct text *gpu)
-{
-    const struct gpu_report *r = gpu_report_find(gpu_inventory(g->gpu), gpu->text);
-    struct gpu_edits found;
-    if (r == NULL || r->parent[0] == '\0' ||
-        !status_is_ok(edits_get(g, gpu, 1, true, &found, NULL))) {
-        return false;
-    }
-    const bool by_index = found.mig_by_index;
-    gpu_edits_close(&found);
-    return by_index;
-}
-
 void agent_gpus_libcuda(const struct agent_gpus *g, const struct text *gpus, size_t count,
                         char *out, size_t size)
 {
-    static const char name[] = "libcuda.so.1";
-    static const char inside[] = INJECT_LIBRARIES "/libcuda.so.1";
     struct gpu_edits found;
     struct errmsg ignored = {{0}};
-    (void)snprintf(out, size, "%s", name);
-    if (!status_is_ok(edits_get(g, gpus, count, false, &found, &ignored))) {
-        return;
-    }
-    for (size_t i = 0; i < found.edits.mounts_count; i++) {
-        if (strcmp(found.edits.mounts[i].inside, inside) == 0) {
-            (void)snprintf(out, size, "%s", found.edits.mounts[i].outside);
-        }
-    }
+    const bool known = status_is_ok(edits_get(g, gpus, count, &found, &ignored));
+    (void)snprintf(out, size, "%s",
+                   known && found.libcuda != NULL ? found.libcuda : "libcuda.so.1");
     gpu_edits_close(&found);
 }

@@ -30,13 +30,11 @@ bool agent_gpus_look(struct agent_gpus *g, uint64_t now_us);
  * heartbeat. */
 uint32_t agent_gpus_look_ms(const struct agent_gpus *g);
 /* Collects what a cell needs for the devices that the start names: nothing but variables when they
- * are simulated. host_root: the cell's root is made of the machine's /usr. Errors are those of
- * gpu_inject. The caller closes *out. */
+ * are simulated. Errors are those of gpu_inject. The caller closes *out. */
 NODISCARD struct status agent_gpus_inject(const struct agent_gpus *g, const struct start *s,
-                                          bool host_root, struct gpu_edits *out,
-                                          struct errmsg *msg);
-/* Writes the path of the driver's libcuda.so.1 on this machine: as the CDI files say for these
- * devices, or the bare name, for the loader to find. */
+                                          struct gpu_edits *out, struct errmsg *msg);
+/* Writes the path of the driver's libcuda.so.1 on this machine, as cells with these devices get
+ * it, or else the bare name, for the loader to find. */
 void agent_gpus_libcuda(const struct agent_gpus *g, const struct text *gpus, size_t count,
                         char *out, size_t size);
 /* Called for each heartbeat. *changed: something is new. Returns the inventory that this heartbeat
@@ -45,16 +43,16 @@ struct gpu_inventory *agent_gpus_beat(struct agent_gpus *g, uint64_t now_us, boo
 /* Returns the inventory for registrations: borrowed for g's life, and kept up to date by
  * agent_gpus_beat. */
 struct gpu_inventory *agent_gpus_inventory(const struct agent_gpus *g);
-/* Returns the devices' CUDA checks, and the reader of the driver. Both are borrowed for g's
- * life. */
-struct usable *agent_gpus_usable(struct agent_gpus *g);
+/* Returns the reader of the driver, borrowed for g's life. */
 struct gpu *agent_gpus_reader(const struct agent_gpus *g);
-/* Returns gpu_edits.mig_by_index for the device. */
-bool agent_gpus_mig_by_index(const struct agent_gpus *g, const struct text *gpu);
-/* As gpu_has_cdi. */
-bool agent_gpus_has_cdi(const struct agent_gpus *g);
-/* As usable_record; the inventory and the next heartbeat then have the result. */
+
+/* An instance has failed on the device, so no other gets it before a new CUDA check. */
+void agent_gpus_doubt(struct agent_gpus *g, const char *uuid, uint64_t now_us);
+/* The course of a CUDA check, as with usable_take, usable_record and usable_release. The inventory
+ * and the next heartbeat have each change. */
+const char *agent_gpus_check_begin(struct agent_gpus *g, uint64_t now_us);
 void agent_gpus_checked(struct agent_gpus *g, const char *uuid, const char *why, const char *fix,
                         uint64_t now_us);
+void agent_gpus_check_end(struct agent_gpus *g, const char *uuid, uint64_t now_us);
 
 #endif

@@ -42,6 +42,14 @@ static struct clean_device *device_get(struct clean *c, const char *uuid)
     return d;
 }
 
+/* The reason is set at once, so that no start gets in between. */
+static void judgement_await(struct clean_device *d, uint64_t due)
+{
+    d->pending = true;
+    d->due = due;
+    (void)snprintf(d->why, sizeof d->why, "%s", pending_text);
+}
+
 void clean_use(struct clean *c, const char *const *uuids, size_t count, uint64_t due)
 {
     for (size_t i = 0; i < c->count; i++) {
@@ -59,11 +67,25 @@ void clean_use(struct clean *c, const char *const *uuids, size_t count, uint64_t
     for (size_t i = 0; i < c->count; i++) {
         struct clean_device *d = &c->devices[i];
         if (d->leaves && !d->held) {
-            d->pending = true;
-            d->due = due;
-            (void)snprintf(d->why, sizeof d->why, "%s",
-                           pending_text); /* No start gets in between. */
+            judgement_await(d, due);
         }
+    }
+}
+
+void clean_lend(struct clean *c, const char *uuid)
+{
+    struct clean_device *d = device_of(c, uuid);
+    if (d != NULL) {
+        d->lent = true;
+    }
+}
+
+void clean_take_back(struct clean *c, const char *uuid, uint64_t due)
+{
+    struct clean_device *d = device_of(c, uuid);
+    if (d != NULL && d->lent) {
+        d->lent = false;
+        judgement_await(d, due);
     }
 }
 
@@ -100,6 +122,9 @@ static void judge(struct clean_device *d, const struct gpu_report *r, char *why,
 static bool device_read(struct clean_device *d, const struct gpu_report *r, uint64_t number)
 {
     char why[GPU_TEXT_BYTES] = "";
+    if (d->lent) {
+        return false;
+    }
     if (!d->held && d->pending && number < d->due) {
         (void)snprintf(why, sizeof why, "%s", pending_text);
     } else if (!d->held) {

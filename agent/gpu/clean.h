@@ -20,6 +20,7 @@ struct clean_device {
     char uuid[GPU_TEXT_BYTES];
     bool here;    /* in the last reading */
     bool held;    /* by an instance */
+    bool lent;    /* to the agent's CUDA check, whose process is no dirt */
     bool leaves;  /* during clean_use: held before the call */
     bool pending; /* was held; no reading has checked it since */
     /* pending: readings with this number or more began after the instance ended */
@@ -38,6 +39,9 @@ struct clean {
 /* Sets the devices that instances hold; all others are free. due: the number of the first reading
  * that may judge the devices that became free. */
 void clean_use(struct clean *c, const char *const *uuids, size_t count, uint64_t due);
+/* A device is not judged between these two calls, and afterward as if an instance had ended. */
+void clean_lend(struct clean *c, const char *uuid);
+void clean_take_back(struct clean *c, const char *uuid, uint64_t due);
 /* Judges the free devices by a reading of that number, and fills in `dirty` of all reports,
  * borrowed from c until the next call. True when a device has become dirty or clean, or is dirty
  * for another reason. */

@@ -8,15 +8,8 @@
 
 #include "proto/message.h"
 
-#define CUDA_COMPAT_LIBRARIES "/usr/local/cuda/compat"
-
-/* Returns the branch of a version such as 570.124.06, or 0 for any other text. */
-uint32_t cuda_compat_branch(const char *version);
-/* Whether a card with this name can use such a libcuda. NVIDIA supports it on data center cards. */
-bool cuda_compat_card_accepts(const char *model);
-/* Whether an image with these variables supports the branch. NVIDIA's images list the older
- * branches that they support in NVIDIA_REQUIRE_CUDA. An image without such a list supports any
- * branch. */
-bool cuda_compat_image_accepts(const struct text *env, size_t count, uint32_t branch);
+/* Returns the driver's branch if the start may use a later libcuda from its image, and otherwise 0.
+ * The inventory has all of the start's devices. */
+uint32_t cuda_compat_driver(const struct gpu_inventory *i, const struct start *s);
 
 #endif

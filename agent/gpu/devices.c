@@ -538,6 +538,7 @@ struct status devices_begin(struct devices *d, const char *path, struct gpu_snap
     }
     d->begun = true;
     versions_read(&d->nvml, s);
+    nvml_directory(&d->nvml, s->directory);
     code = NVML(&d->nvml, count, &d->count_told);
     if (code != NVML_SUCCESS) {
         return session_failed(s, "count the GPUs", code);

@@ -11,6 +11,8 @@
 #include "common/status.h"
 #include "proto/message.h"
 
+#include <limits.h>
+
 /* A report and the memory of its texts. Copies share nothing once gpu_snapshot_bind has been called
  * on them. */
 struct gpu_device {
@@ -31,6 +33,7 @@ struct gpu_snapshot {
     char why[GPU_TEXT_BYTES + 1];
     char driver[GPU_TEXT_BYTES + 1];
     char cuda[16];
+    char directory[PATH_MAX]; /* of NVML's file, without symbolic links */
     struct gpu_device devices[GPUS_MAX];
     size_t count;
     bool cut; /* there are more */

@@ -420,6 +420,11 @@ bool gpu_minor(const struct gpu *g, const char *uuid, unsigned *out)
     return false;
 }
 
+const char *gpu_driver_directory(const struct gpu *g)
+{
+    return g->snapshot.directory;
+}
+
 struct gpu_inventory *gpu_inventory(struct gpu *g)
 {
     if (!g->begun) {

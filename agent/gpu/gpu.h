@@ -60,6 +60,8 @@ uint64_t gpu_seen(const struct gpu *g);
 /* Finds the number in the name of a GPU's device node, /dev/nvidiaN. A MIG instance has its GPU's
  * number. False if the driver does not report it. */
 bool gpu_minor(const struct gpu *g, const char *uuid, unsigned *out);
+/* Returns the directory of the driver's NVML, or "". Borrowed until the next gpu_poll. */
+const char *gpu_driver_directory(const struct gpu *g);
 /* Returns the devices as of the last gpu_poll, borrowed until the next, which also undoes the
  * caller's changes. */
 struct gpu_inventory *gpu_inventory(struct gpu *g);

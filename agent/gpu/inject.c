@@ -1,9 +1,12 @@
-/* Chooses the CDI entries that agree with the driver, and combines them. */
+/* Chooses the CDI entries that agree with the driver, combines them, and adds what they lack. */
 #include "agent/gpu/inject_internal.h"
+
+#include "common/hash.h"
 
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 struct status inject_path_add(struct arena *a, struct cdi_path *list, size_t *count,
                               struct cdi_path path)
@@ -31,15 +34,10 @@ struct injection {
     const struct gpu_sources *sources;
     struct cdi_files files;
     bool used[CDI_FILES_MAX]; /* The file's common edits have been added. */
-    const char *broken;
+    const char *first_used;   /* the name of a used file, or NULL */
+    struct errmsg *skipped;
     struct gpu_edits result;
 };
-
-static struct status broken_fail(const struct injection *in, enum status_code code,
-                                 struct errmsg *msg)
-{
-    return status_fail(msg, code, "a CDI file cannot be read: %.220s" INJECT_FIX_CDI, in->broken);
-}
 
 static struct status edits_add(struct injection *in, const struct cdi_edits *from,
                                struct errmsg *msg)
@@ -97,8 +95,8 @@ static bool has_mig_uuids(const struct cdi_spec *spec)
 }
 
 /* An index may have meant another device when the file was written. The minor number settles that
- * for a whole GPU. All MIG instances of a GPU have the same minor number, so the CUDA check
- * settles it for them (gpu_edits.mig_by_index). */
+ * for a whole GPU. All MIG instances of a GPU have the same minor number, so the CUDA check, which
+ * reads the UUID, settles it for them. */
 static struct status device_find(const struct cdi_spec *spec, const struct gpu_wanted *w,
                                  const struct cdi_device **out, struct errmsg *why)
 {
@@ -113,8 +111,8 @@ static struct status device_find(const struct cdi_spec *spec, const struct gpu_w
     return status_ok();
 }
 
-static struct status edits_check(const struct cdi_edits *edits, const struct gpu_wanted *w,
-                                 bool host_root, struct errmsg *why)
+static struct status nodes_check(const struct cdi_edits *edits, const struct gpu_wanted *w,
+                                 struct errmsg *why)
 {
     const struct cdi_path *other = w->has_minor ? inject_nodes_find_other(edits, w->minor) : NULL;
     if (other != NULL) {
@@ -122,14 +120,12 @@ static struct status edits_check(const struct cdi_edits *edits, const struct gpu
                            "the driver has GPU %s at /dev/nvidia%u, but the file binds %s to %s",
                            w->index, w->minor, other->outside, other->inside);
     }
-    const char *missing = inject_mounts_find_missing(edits, host_root);
-    return missing == NULL ? status_ok()
-                           : status_fail(why, STATUS_CONFLICT, "the node lacks %s", missing);
+    return status_ok();
 }
 
 /* NOT_FOUND: the file lacks the device. CONFLICT: its entry disagrees with the node. */
 static struct status device_match(const struct cdi_spec *spec, const struct gpu_wanted *w,
-                                  bool host_root, const struct cdi_device **out, struct errmsg *why)
+                                  const struct cdi_device **out, struct errmsg *why)
 {
     unsigned minor;
     TRY(device_find(spec, w, out, why));
@@ -137,43 +133,60 @@ static struct status device_match(const struct cdi_spec *spec, const struct gpu_
         !edits_minor(&spec->edits, &minor)) {
         return status_fail(why, STATUS_CONFLICT, "GPU %s lacks /dev/nvidia%u", w->index, w->minor);
     }
-    TRY(edits_check(&(*out)->edits, w, host_root, why));
-    return edits_check(&spec->edits, w, host_root, why);
+    TRY(nodes_check(&(*out)->edits, w, why));
+    return nodes_check(&spec->edits, w, why);
+}
+
+static void stale_note(struct injection *in, const char *file, const char *why)
+{
+    (void)status_fail(in->skipped, STATUS_NOT_FOUND, "the CDI file %.120s is stale: %.200s", file,
+                      why);
+}
+
+static struct status entry_add(struct injection *in, size_t file, const struct cdi_device *d,
+                               struct errmsg *msg)
+{
+    const struct cdi_spec *spec = &in->files.specs[file];
+    TRY(edits_add(in, &d->edits, msg));
+    if (in->used[file]) {
+        return status_ok();
+    }
+    in->used[file] = true;
+    in->first_used = in->first_used != NULL ? in->first_used : spec->name;
+    return edits_add(in, &spec->edits, msg);
 }
 
 /* Files that have the UUID are tried first. A stale file does not hide a good file, so that writing
- * a new file always repairs a node. */
+ * a new file always repairs a node. NOT_FOUND: no file has a good entry. */
 static struct status device_add(struct injection *in, const struct gpu_wanted *w,
                                 struct errmsg *msg)
 {
     const size_t count = in->files.count;
-    struct status cause = status_ok();
     struct errmsg stale = {""};
+    const char *stale_file = NULL;
+    bool conflicts = false;
     for (size_t turn = 2 * count; turn-- > 0;) {
-        const size_t file = turn % count;
-        const struct cdi_spec *spec = &in->files.specs[file];
+        const struct cdi_spec *spec = &in->files.specs[turn % count];
         const struct cdi_device *d = NULL;
         struct errmsg why = {""};
         if ((device_named(spec, w->uuid) != NULL) != (turn >= count)) {
             continue;
         }
-        const struct status s = device_match(spec, w, in->sources->host_root, &d, &why);
+        const struct status s = device_match(spec, w, &d, &why);
         if (status_is_ok(s)) {
-            TRY(edits_add(in, &d->edits, msg));
-            TRY(in->used[file] ? status_ok() : edits_add(in, &spec->edits, msg));
-            in->used[file] = true;
-            in->result.mig_by_index = in->result.mig_by_index || (w->mig && turn < count);
-            return status_ok();
+            return entry_add(in, turn % count, d, msg);
         }
-        if (cause.code != STATUS_CONFLICT) {
-            cause = status_fail(&stale, s.code, "the CDI file %.120s is stale: %.200s", spec->name,
-                                why.text);
+        if (!conflicts) {
+            conflicts = s.code == STATUS_CONFLICT;
+            stale_file = spec->name;
+            stale = why;
         }
     }
-    if (cause.code != STATUS_CONFLICT && in->broken[0] != '\0') {
-        return broken_fail(in, STATUS_NOT_FOUND, msg);
+    /* An unreadable file explains a missing entry better than another file's lack of it. */
+    if (stale_file != NULL && (conflicts || in->skipped->text[0] == '\0')) {
+        stale_note(in, stale_file, stale.text);
     }
-    return status_fail(msg, STATUS_NOT_FOUND, "%.249s" INJECT_FIX_CDI, stale.text);
+    return status_of(STATUS_NOT_FOUND);
 }
 
 /* ---- Without CDI files ---- */
@@ -191,43 +204,86 @@ static struct status node_add(struct injection *in, const char *name, struct err
 static struct status default_add(struct injection *in, const struct gpu_wanted *w,
                                  struct errmsg *msg)
 {
-    const char *needs = w->mig          ? "a MIG instance"
-                        : !w->has_minor ? "a GPU whose device node the driver does not report"
-                        : !in->sources->host_root ? "a GPU function with an image"
-                                                  : NULL;
-    if (needs != NULL) {
-        return in->broken[0] != '\0'
-                   ? broken_fail(in, STATUS_UNSUPPORTED, msg)
-                   : status_fail(msg, STATUS_UNSUPPORTED,
-                                 "a CDI file is needed for %s" INJECT_FIX_CDI, needs);
+    static const char *const common[] = {"nvidiactl", "nvidia-uvm", "nvidia-uvm-tools",
+                                         "nvidia-modeset"};
+    if (w->mig || !w->has_minor) {
+        return status_fail(msg, STATUS_UNSUPPORTED, "a CDI file is needed for %s" INJECT_FIX_CDI,
+                           w->mig ? "a MIG instance"
+                                  : "a GPU whose device node the driver does not report");
+    }
+    for (size_t i = 0; i < sizeof common / sizeof common[0]; i++) {
+        TRY(node_add(in, common[i], msg));
     }
     char name[32];
     (void)snprintf(name, sizeof name, "nvidia%u", w->minor);
-    TRY(node_add(in, "nvidiactl", msg));
-    TRY(node_add(in, "nvidia-uvm", msg));
     return node_add(in, name, msg);
 }
 
 /* ---- All of it ---- */
 
+/* *replaces is set if something stands in for a CDI file, or for a part of one. */
+static struct status nodes_collect(struct injection *in, const struct gpu_wanted *wanted,
+                                   size_t count, bool *replaces, struct errmsg *msg)
+{
+    for (size_t i = 0; i < count; i++) {
+        struct status s = device_add(in, &wanted[i], msg);
+        if (s.code == STATUS_NOT_FOUND) {
+            *replaces = true;
+            s = default_add(in, &wanted[i], msg);
+        }
+        TRY(s);
+    }
+    return inject_nodes_place(&in->result, msg);
+}
+
+/* An upgrade of the driver removes the libraries that an unchanged CDI file names. */
+static struct status files_collect(struct injection *in, bool *replaces, struct errmsg *msg)
+{
+    struct gpu_edits *e = &in->result;
+    const char *missing = inject_mounts_find_missing(&e->edits);
+    if (missing != NULL) {
+        char why[CDI_TEXT_BYTES_MAX + 32];
+        (void)snprintf(why, sizeof why, "the node lacks %s", missing);
+        stale_note(in, in->first_used, why);
+        e->edits.mounts_count = 0;
+    }
+    if (missing != NULL || in->first_used == NULL) {
+        *replaces = true;
+        TRY(driver_files_add(in->sources->driver, &e->arena, &e->edits, msg));
+    }
+    const struct status s = inject_mounts_place(e);
+    if (s.code == STATUS_LIMIT) {
+        return status_fail(msg, s.code, "the driver's files have over %d names" INJECT_FIX_CDI,
+                           CELL_DRIVER_LINKS_MAX);
+    }
+    return s;
+}
+
 static struct status inject(struct injection *in, const struct gpu_wanted *wanted, size_t count,
                             struct errmsg *msg)
 {
+    bool replaces = false;
     TRY(cdi_edits_open(&in->result.edits, &in->result.arena));
-    for (size_t i = 0; i < count; i++) {
-        TRY(in->files.count > 0 ? device_add(in, &wanted[i], msg)
-                                : default_add(in, &wanted[i], msg));
+    struct status s = nodes_collect(in, wanted, count, &replaces, msg);
+    if (status_is_ok(s)) {
+        s = files_collect(in, &replaces, msg);
     }
-    TRY(inject_nodes_place(&in->result, msg));
-    return inject_mounts_place(&in->result);
+    /* An operator who has written a CDI file may depend on it. */
+    if (!status_is_ok(s) && s.code != STATUS_NOMEM && replaces && in->skipped->text[0] != '\0') {
+        return status_fail(msg, s.code, "%.249s" INJECT_FIX_CDI, in->skipped->text);
+    }
+    return s;
 }
 
 struct status gpu_inject(const struct gpu_sources *sources, const struct gpu_wanted *wanted,
-                         size_t count, struct gpu_edits *out, struct errmsg *broken,
+                         size_t count, struct gpu_edits *out, struct errmsg *skipped,
                          struct errmsg *msg)
 {
-    struct injection in = {.sources = sources, .broken = broken->text};
-    cdi_files_init(&in.files, sources->folders, sources->folders_count, broken);
+    struct injection in = {.sources = sources, .skipped = skipped};
+    cdi_files_init(&in.files, sources->folders, sources->folders_count, skipped);
+    if (skipped->text[0] != '\0') {
+        (void)status_prefix(skipped, status_of(STATUS_INVALID), "a CDI file cannot be read");
+    }
     const struct status s = inject(&in, wanted, count, msg);
     cdi_files_close(&in.files);
     if (!status_is_ok(s)) {
@@ -244,20 +300,11 @@ void gpu_edits_close(struct gpu_edits *e)
     *e = (struct gpu_edits){0};
 }
 
-bool gpu_has_cdi(const struct gpu_sources *sources)
+uint64_t gpu_sources_stamp(const struct gpu_sources *sources)
 {
-    struct cdi_files files;
-    struct errmsg broken;
-    bool found = false;
-    cdi_files_init(&files, sources->folders, sources->folders_count, &broken);
-    for (size_t i = 0; i < files.count && !found; i++) {
-        found = inject_mounts_find_missing(&files.specs[i].edits, false) == NULL;
-    }
-    cdi_files_close(&files);
-    return found;
-}
-
-uint64_t gpu_cdi_stamp(const struct gpu_sources *sources)
-{
-    return cdi_stamp(sources->folders, sources->folders_count);
+    char libcuda[PATH_MAX];
+    (void)snprintf(libcuda, sizeof libcuda, "%s/libcuda.so.%s", sources->driver.directory,
+                   sources->driver.version);
+    const uint64_t files = cdi_stamp(sources->folders, sources->folders_count);
+    return hash_fnv1a(files + (access(libcuda, F_OK) == 0), libcuda, strlen(libcuda));
 }

@@ -21,13 +21,9 @@ const struct cdi_path *inject_nodes_find_other(const struct cdi_edits *edits, un
 /* Checks the device nodes of e->edits, resolves their paths, and adds their links. */
 NODISCARD struct status inject_nodes_place(struct gpu_edits *e, struct errmsg *msg);
 
-/* Returns the first library or program that a cell needs and the node lacks, or NULL. */
-const char *inject_mounts_find_missing(const struct cdi_edits *edits, bool host_root);
-/* Replaces the mounts of e->edits with those of the cell, and fills e->files. NOMEM. */
+/* Returns the first library or program that the node lacks, or NULL. */
+const char *inject_mounts_find_missing(const struct cdi_edits *edits);
+/* Replaces the mounts of e->edits with those of the cell, and fills e->links. LIMIT, NOMEM. */
 NODISCARD struct status inject_mounts_place(struct gpu_edits *e);
-
-/* Returns whether a cell without an image sees this path among the node's programs and
- * libraries. */
-bool inject_root_shows(const char *path);
 
 #endif

@@ -1,10 +1,9 @@
-/* The driver's libraries, programs and other files in a GPU cell.
- *
- * A link becomes another mount of its target. The dynamic loader identifies a library by its inode,
- * so it loads the library once. All libraries share a directory, so only base names matter. */
+/* The driver's libraries, programs and other files in a GPU cell, and the links to them. All
+ * libraries share a directory, so only their base names matter. */
 #include "agent/gpu/inject_internal.h"
 #include "agent/gpu/soname.h"
 #include "common/cleanup.h"
+#include "common/folders.h"
 
 #include <elf.h>
 #include <fcntl.h>
@@ -17,6 +16,8 @@
 
 enum { LINK_DEPTH_MAX = 8 };
 
+/* ---- Kinds of files ---- */
+
 static bool is_library(const char *path)
 {
     const char *name = cdi_base_name(path), *dot = strrchr(name, '.');
@@ -26,17 +27,19 @@ static bool is_library(const char *path)
 /* Returns the cell's directory for a library or a program, and NULL for any other file. */
 static const char *directory_of(const char *inside)
 {
-    const bool program = strstr(inside, "/bin/") != NULL || strstr(inside, "/sbin/") != NULL;
-    return is_library(inside) ? INJECT_LIBRARIES : program ? INJECT_PROGRAMS : NULL;
+    if (is_library(inside)) {
+        return CELL_DRIVER_LIBRARIES;
+    }
+    const bool is_program = strstr(inside, "/bin/") != NULL || strstr(inside, "/sbin/") != NULL;
+    return is_program ? CELL_DRIVER_PROGRAMS : NULL;
 }
 
-/* After a driver upgrade, a cell without an image finds the new files in the node's /usr. */
-const char *inject_mounts_find_missing(const struct cdi_edits *edits, bool host_root)
+const char *inject_mounts_find_missing(const struct cdi_edits *edits)
 {
     for (size_t i = 0; i < edits->mounts_count; i++) {
         const struct cdi_path *m = &edits->mounts[i];
         struct stat st;
-        if (directory_of(m->inside) != NULL && !(host_root && inject_root_shows(m->outside)) &&
+        if (directory_of(m->inside) != NULL &&
             (stat(m->outside, &st) != 0 || !S_ISREG(st.st_mode))) {
             return m->outside;
         }
@@ -66,99 +69,181 @@ static bool library_read(const char *path, char name[static SONAME_BYTES])
     return usable;
 }
 
-struct placer {
-    struct gpu_edits *e;
-    struct cdi_path libraries[CDI_MOUNTS_MAX]; /* under the names that the CDI file gives them */
-    size_t libraries_count;
-};
-
-static const struct cdi_path *mount_find(const struct gpu_edits *e, const char *name)
+/* The cell has directories of its own there. */
+static bool is_reserved(const char *path)
 {
-    return inject_path_find(e->edits.mounts, e->edits.mounts_count, name);
-}
-
-static struct status mount_add(struct gpu_edits *e, const char *outside, const char *directory,
-                               const char *name)
-{
-    char inside[PATH_MAX];
-    (void)snprintf(inside, sizeof inside, "%s/%s", directory, cdi_base_name(name));
-    return mount_find(e, name) != NULL
-               ? status_ok()
-               : inject_path_add(&e->arena, e->edits.mounts, &e->edits.mounts_count,
-                                 (struct cdi_path){outside, inside});
-}
-
-static struct status mount_place(struct placer *p, struct cdi_path m)
-{
-    struct gpu_edits *e = p->e;
-    char real[PATH_MAX], soname[SONAME_BYTES] = "";
-    const char *directory = directory_of(m.inside);
-    const bool library = is_library(m.inside);
-    /* A daemon's socket exists only while the daemon runs. */
-    if (realpath(m.outside, real) == NULL || (library && !library_read(real, soname))) {
-        e->left_out++;
-        return status_ok();
-    }
-    m.outside = real;
-    if (directory == NULL) {
-        return inject_path_add(&e->arena, e->files, &e->files_count, m);
-    }
-    e->libraries = e->libraries || library;
-    e->programs = e->programs || !library;
-    TRY(library ? inject_path_add(&e->arena, p->libraries, &p->libraries_count, m) : status_ok());
-    return mount_add(e, real, directory, soname[0] != '\0' ? soname : m.inside);
-}
-
-/* Follows links to a library or a program. Returns its path on the host, or NULL. */
-static const char *target_find(const struct placer *p, const char *name)
-{
-    const struct cdi_edits *edits = &p->e->edits;
-    for (size_t depth = 0; depth < LINK_DEPTH_MAX && name != NULL; depth++) {
-        const struct cdi_path *m = mount_find(p->e, name);
-        m = m != NULL ? m : inject_path_find(p->libraries, p->libraries_count, name);
-        if (m != NULL) {
-            return m->outside;
+    static const char *const own[] = {"/proc", "/dev", "/sys", "/tmp", CELL_SECRETS_FOLDER};
+    for (size_t i = 0; i < sizeof own / sizeof own[0]; i++) {
+        if (path_is_within(path, own[i])) {
+            return true;
         }
-        m = inject_path_find(edits->links, edits->links_count, name);
-        name = m != NULL ? m->outside : NULL;
+    }
+    return path_is_within(CELL_DRIVER_FILES, path);
+}
+
+/* A cell opens its sources as the agent's user, but without capabilities on the host. A daemon
+ * may keep its socket in a directory that only its own user can search. */
+static bool is_reachable(const char *source)
+{
+    for (const char *at = strchr(source + 1, '/'); at != NULL; at = strchr(at + 1, '/')) {
+        char directory[PATH_MAX];
+        struct stat st;
+        (void)snprintf(directory, sizeof directory, "%.*s", (int)(at - source), source);
+        if (stat(directory, &st) == 0 && st.st_uid != geteuid() &&
+            (st.st_mode & (st.st_gid == getegid() ? S_IXGRP : S_IXOTH)) == 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* ---- Links ---- */
+
+static const struct cdi_path *link_find(const struct gpu_edits *e, const char *directory,
+                                        const char *name)
+{
+    for (const struct cdi_path *link = e->links; link < e->links + e->links_count; link++) {
+        if (path_is_below(link->inside, directory) &&
+            strcmp(link->inside + strlen(directory) + 1, name) == 0) {
+            return link;
+        }
     }
     return NULL;
 }
 
-static struct status alias_add(struct placer *p, const char *name, const char *target)
+/* Links DIRECTORY/name to the target, unless that name is taken. */
+static struct status link_add(struct gpu_edits *e, const char *directory, const char *name,
+                              const char *target)
 {
-    const char *outside = target_find(p, target), *directory = directory_of(name);
-    if (outside == NULL || directory == NULL || mount_find(p->e, name) != NULL) {
+    char path[PATH_MAX];
+    if (link_find(e, directory, name) != NULL) {
         return status_ok();
     }
-    if (p->e->edits.mounts_count >= INJECT_MOUNTS_MAX) {
-        p->e->left_out++;
+    if (e->links_count == CELL_DRIVER_LINKS_MAX) {
+        return status_of(STATUS_LIMIT);
+    }
+    (void)snprintf(path, sizeof path, "%s/%s", directory, name);
+    return inject_path_add(&e->arena, e->links, &e->links_count, (struct cdi_path){target, path});
+}
+
+/* A library has its file's name, the name that the loader asks for, and NAME.so for the linker. */
+static struct status library_links_add(struct gpu_edits *e, const char *name, const char *soname,
+                                       const char *target)
+{
+    char short_name[NAME_MAX + 1];
+    const char *version = strstr(name, ".so.");
+    e->libraries = true;
+    TRY(link_add(e, CELL_DRIVER_LIBRARIES, name, target));
+    if (soname[0] != '\0') {
+        TRY(link_add(e, CELL_DRIVER_LIBRARIES, soname, target));
+    }
+    if (version == NULL) {
         return status_ok();
     }
-    return mount_add(p->e, outside, directory, name);
+    (void)snprintf(short_name, sizeof short_name, "%.*s.so", (int)(version - name), name);
+    return link_add(e, CELL_DRIVER_LIBRARIES, short_name, target);
+}
+
+static struct status file_links_add(struct gpu_edits *e, const char *path, const char *target)
+{
+    TRY(link_add(e, "", path + 1, target));
+    /* The driver looks for its sockets in /var/run, which not every root links to /run. */
+    return path_is_below(path, "/run") ? link_add(e, "/var", path + 1, target) : status_ok();
+}
+
+/* Follows the CDI file's links to a name in the directory. Returns the mount's path, or NULL. */
+static const char *target_find(const struct gpu_edits *e, const char *directory, const char *name)
+{
+    for (size_t depth = 0; depth < LINK_DEPTH_MAX; depth++) {
+        const struct cdi_path *link = link_find(e, directory, cdi_base_name(name));
+        if (link != NULL) {
+            return link->outside;
+        }
+        link = inject_path_find(e->edits.links, e->edits.links_count, name);
+        if (link == NULL) {
+            return NULL;
+        }
+        name = link->outside;
+    }
+    return NULL;
+}
+
+static struct status cdi_links_add(struct gpu_edits *e)
+{
+    for (size_t i = 0; i < e->edits.links_count; i++) {
+        const struct cdi_path *link = &e->edits.links[i];
+        const char *directory = directory_of(link->inside);
+        const char *target = directory != NULL ? target_find(e, directory, link->outside) : NULL;
+        if (target != NULL) {
+            TRY(link_add(e, directory, cdi_base_name(link->inside), target));
+        }
+    }
+    return status_ok();
+}
+
+/* ---- Mounts ---- */
+
+/* A mount cannot lie in another, which is read-only. */
+static bool overlaps(const struct gpu_edits *e, const char *target)
+{
+    for (size_t i = 0; i < e->edits.mounts_count; i++) {
+        const char *other = e->edits.mounts[i].inside;
+        if (path_is_within(target, other) || path_is_within(other, target)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static struct status mount_place(struct gpu_edits *e, struct cdi_path m)
+{
+    char real[PATH_MAX], target[PATH_MAX], soname[SONAME_BYTES] = "";
+    const char *name = cdi_base_name(m.inside);
+    const bool library = is_library(m.inside);
+    const bool is_other = directory_of(m.inside) == NULL;
+    (void)snprintf(target, sizeof target, CELL_DRIVER_FILES "%s", m.inside);
+    /* A daemon's socket exists only while the daemon runs. */
+    if (realpath(m.outside, real) == NULL || !is_reachable(real) || overlaps(e, target) ||
+        (is_other && is_reserved(m.inside)) || (library && !library_read(real, soname))) {
+        e->left_out++;
+        return status_ok();
+    }
+    TRY(inject_path_add(&e->arena, e->edits.mounts, &e->edits.mounts_count,
+                        (struct cdi_path){real, target}));
+    if (library) {
+        return library_links_add(e, name, soname, target);
+    }
+    if (is_other) {
+        return file_links_add(e, m.inside, target);
+    }
+    e->programs = true;
+    return link_add(e, CELL_DRIVER_PROGRAMS, name, target);
+}
+
+static const char *libcuda_find(const struct gpu_edits *e)
+{
+    const struct cdi_path *link = link_find(e, CELL_DRIVER_LIBRARIES, "libcuda.so.1");
+    for (size_t i = 0; link != NULL && i < e->edits.mounts_count; i++) {
+        if (strcmp(e->edits.mounts[i].inside, link->outside) == 0) {
+            return e->edits.mounts[i].outside;
+        }
+    }
+    return NULL;
 }
 
 struct status inject_mounts_place(struct gpu_edits *e)
 {
-    struct placer p = {.e = e};
     const size_t count = e->edits.mounts_count;
-    e->files = arena_zalloc(&e->arena, count, sizeof *e->files);
-    if (e->files == NULL) {
+    e->links = arena_zalloc(&e->arena, CELL_DRIVER_LINKS_MAX, sizeof *e->links);
+    if (e->links == NULL) {
         return status_of(STATUS_NOMEM);
     }
     /* Each entry gives at most one mount, so the list can be rewritten in place. */
     e->edits.mounts_count = 0;
     for (size_t i = 0; i < count; i++) {
-        TRY(mount_place(&p, e->edits.mounts[i]));
+        TRY(mount_place(e, e->edits.mounts[i]));
     }
-    /* `cc -lcuda` needs this link, which older toolkits do not list. */
-    TRY(alias_add(&p, "libcuda.so", "libcuda.so.1"));
-    for (size_t i = 0; i < e->edits.links_count; i++) {
-        TRY(alias_add(&p, e->edits.links[i].inside, e->edits.links[i].outside));
-    }
-    for (size_t i = 0; i < p.libraries_count; i++) {
-        TRY(alias_add(&p, p.libraries[i].inside, p.libraries[i].inside));
-    }
-    e->libcuda = mount_find(e, "libcuda.so") != NULL && mount_find(e, "libcuda.so.1") != NULL;
+    TRY(cdi_links_add(e));
+    e->libcuda = libcuda_find(e);
     return status_ok();
 }

@@ -3,8 +3,10 @@
 #include "common/clock.h"
 
 #include <dlfcn.h>
+#include <link.h>
 #include <stddef.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 struct symbol {
@@ -66,6 +68,16 @@ void nvml_close(struct nvml *n)
         (void)nvml_end(n, 0);
     }
     functions_forget(n);
+}
+
+void nvml_directory(const struct nvml *n, char out[static PATH_MAX])
+{
+    const struct link_map *map = NULL;
+    if (dlinfo(n->library, RTLD_DI_LINKMAP, &map) != 0 || realpath(map->l_name, out) == NULL) {
+        out[0] = '\0';
+        return;
+    }
+    *strrchr(out, '/') = '\0';
 }
 
 void nvml_begin(struct nvml *n)

@@ -12,6 +12,7 @@
 
 #include "common/status.h"
 
+#include <limits.h>
 #include <stdatomic.h>
 #include <stdint.h>
 
@@ -164,6 +165,8 @@ struct nvml {
 NODISCARD struct status nvml_open(struct nvml *n, const char *path, struct errmsg *msg);
 /* Unloads the library. A closed *n is fine. */
 void nvml_close(struct nvml *n);
+/* Writes the directory of the loaded library's file, without symbolic links, or "". */
+void nvml_directory(const struct nvml *n, char out[static PATH_MAX]);
 
 void nvml_begin(struct nvml *n);
 int nvml_end(struct nvml *n, int code);

@@ -86,8 +86,8 @@ bool usable_read(struct usable *u, struct gpu_inventory *i, const struct clean *
             r->health == GPU_HEALTH_OK && r->dirty[0] == '\0' && !clean_is_held(clean, r->uuid);
         struct usable_device *d = device_get(u, r->uuid);
         if (d != NULL) {
-            const bool same =
-                xids == d->xids && r->index == d->index && r->mig_index == d->mig_index;
+            const bool same = xids == d->xids && r->index == d->index &&
+                              r->mig_index == d->mig_index && r->health == GPU_HEALTH_OK;
             changed = (!same && doubt(d)) || changed;
             d->index = r->index;
             d->mig_index = r->mig_index;
@@ -97,6 +97,14 @@ bool usable_read(struct usable *u, struct gpu_inventory *i, const struct clean *
         report_mark(r, d, free);
     }
     return changed;
+}
+
+void usable_doubt(struct usable *u, const char *uuid)
+{
+    struct usable_device *d = device_find(u, uuid);
+    if (d != NULL) {
+        (void)doubt(d);
+    }
 }
 
 /* The longest due comes first, so that retries cannot keep other devices from their first check. */

@@ -1,7 +1,10 @@
 /* Decides which devices need a CUDA check, and withholds those that have not passed it.
  *
- *     UNCHECKED -> PASSED -> UNCHECKED, after an Xid error or a change of the driver or of CDI
+ *     UNCHECKED -> PASSED -> UNCHECKED, when there is a doubt
  *               -> FAILED -> PASSED, by a later check
+ *
+ * A doubt follows an Xid error, bad health, an instance's failure, and a change of the driver or of
+ * the CDI files.
  *
  * An unchecked device is reported as dirty, and a failed device as unhealthy, so that schedulers of
  * any version place nothing on them. Only a free, clean and healthy device is checked.
@@ -41,6 +44,8 @@ struct usable {
  * if a device has been withheld anew. */
 bool usable_read(struct usable *u, struct gpu_inventory *i, const struct clean *clean,
                  uint64_t setup);
+/* An instance has failed on the device. The next usable_read withholds it, once it is free. */
+void usable_doubt(struct usable *u, const char *uuid);
 /* Returns the UUID of a device whose check is due, or NULL. The device is not returned again before
  * usable_release. */
 const char *usable_take(struct usable *u, uint64_t now_us);

@@ -432,7 +432,7 @@ static struct status all_put(int root_fd, const struct cell_spec *spec, struct c
                              struct errmsg *msg)
 {
     struct root_scan scan;
-    TRY(status_prefix(msg, root_scan(spec, &scan, msg), "step root"));
+    TRY(status_prefix(msg, root_scan(spec, "", &scan, msg), "step root"));
     struct status s = ours_put(root_fd, spec, c, msg);
     for (size_t i = 0; i < scan.count && status_is_ok(s); i++) {
         s = entry_put(root_fd, &scan.entries[i], c, msg);

@@ -118,9 +118,6 @@ struct instance {
     bool snapshot_waiting;
     struct arena arena;
     struct start start;
-    /* The paths of the GPU driver's files depend on the image (inject_root.h), so the cell's
-     * specification is written again from this copy once the image is mounted. */
-    struct start image_start;
     bool snapshot_came; /* from another node, after it began to start cold */
     /* Another cell follows this one: restored if `files` are open, else cold. */
     bool again;

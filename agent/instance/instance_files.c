@@ -2,8 +2,6 @@
 #include "agent/instance/instance_files.h"
 
 #include "agent/cell/common/cell_client.h"
-#include "agent/gpu/cuda_compat.h"
-#include "agent/gpu/inject_root.h"
 #include "agent/instance/apt_settings.h"
 #include "agent/instance/image_settings.h"
 #include "agent/instance/loopback_tls.h"
@@ -130,28 +128,13 @@ static const char *manifest_variable(const struct function_spec *f, const char *
     return NULL;
 }
 
-/* A manifest that lists the node's libraries itself has chosen their order. */
-static struct status cuda_compat_env_fill(struct spec_parts *p, const struct start *s,
-                                          const struct gpu_edits *gpu, struct errmsg *msg)
-{
-    const char *stated = manifest_variable(s->spec, "LD_LIBRARY_PATH");
-    if (gpu->compat_driver == 0 || (stated != NULL && strstr(stated, INJECT_LIBRARIES) != NULL)) {
-        return status_ok();
-    }
-    if (inject_root_compat_branch(&p->spec) <= gpu->compat_driver ||
-        !cuda_compat_image_accepts(s->image_env, s->image_env_count, gpu->compat_driver)) {
-        return status_ok();
-    }
-    return env_extend(p, "LD_LIBRARY_PATH", CUDA_COMPAT_LIBRARIES, true, msg);
-}
-
 /* What CDI files say comes last: the function's variables and ours are there already. */
 static struct status gpu_env_fill(struct spec_parts *p, const struct gpu_edits *gpu,
                                   struct errmsg *msg)
 {
-    if (gpu->libcuda && !env_has(p, "TRITON_LIBCUDA_PATH")) {
-        /* Otherwise Triton asks ldconfig, whose cache does not list this directory. */
-        TRY(env_add(p, "TRITON_LIBCUDA_PATH", INJECT_LIBRARIES, msg));
+    if (gpu->libcuda != NULL && !env_has(p, "TRITON_LIBCUDA_PATH")) {
+        /* Otherwise Triton runs ldconfig, which not every image has. */
+        TRY(env_add(p, "TRITON_LIBCUDA_PATH", CELL_DRIVER_LIBRARIES, msg));
     }
     for (size_t i = 0; i < gpu->edits.env_count; i++) {
         const char *text = gpu->edits.env[i];
@@ -160,12 +143,12 @@ static struct status gpu_env_fill(struct spec_parts *p, const struct gpu_edits *
         (void)snprintf(key, sizeof key, "%.*s", (int)(equals - text), text);
         if (!env_is_there(p, text)) {
             const bool moved = strcmp(key, "NVIDIA_CTK_LIBCUDA_DIR") == 0;
-            TRY(env_add(p, key, moved ? INJECT_LIBRARIES : equals + 1, msg));
+            TRY(env_add(p, key, moved ? CELL_DRIVER_LIBRARIES : equals + 1, msg));
         }
     }
-    TRY(gpu->libraries ? env_extend(p, "LD_LIBRARY_PATH", INJECT_LIBRARIES, false, msg)
+    TRY(gpu->libraries ? env_extend(p, "LD_LIBRARY_PATH", CELL_DRIVER_LIBRARIES, false, msg)
                        : status_ok());
-    return gpu->programs ? env_extend(p, "PATH", INJECT_PROGRAMS, false, msg) : status_ok();
+    return gpu->programs ? env_extend(p, "PATH", CELL_DRIVER_PROGRAMS, false, msg) : status_ok();
 }
 
 /* What the image's makers set, below the function's variables and ours. HOME depends on the user:
@@ -532,11 +515,7 @@ static struct status env_fill(struct spec_parts *p, const struct start *s,
     TRY(kernel_cache_env_fill(p, f, msg));
     TRY(is_step ? status_ok()
                 : env_add_missing(p, defaults, sizeof defaults / sizeof defaults[0], msg));
-    if (place->gpu == NULL) {
-        return status_ok();
-    }
-    TRY(cuda_compat_env_fill(p, s, place->gpu, msg));
-    return gpu_env_fill(p, place->gpu, msg);
+    return place->gpu != NULL ? gpu_env_fill(p, place->gpu, msg) : status_ok();
 }
 
 static struct status text_fill(char *to, size_t size, const char *from, const char *what,
@@ -679,8 +658,9 @@ static struct status path_fill(struct cell_mount *to, const struct cdi_path *fro
     return text_fill(to->target, CELL_STRING_BYTES_MAX, from->inside, "a GPU's path", msg);
 }
 
-static struct status gpu_fill(struct spec_parts *p, const struct cdi_edits *e, struct errmsg *msg)
+static struct status gpu_fill(struct spec_parts *p, const struct gpu_edits *gpu, struct errmsg *msg)
 {
+    const struct cdi_edits *e = &gpu->edits;
     struct cell_spec *spec = &p->spec;
     if (e->mounts_count + spec->mounts_count > CELL_MOUNTS_MAX ||
         e->nodes_count > CELL_DEVICES_MAX) {
@@ -694,6 +674,10 @@ static struct status gpu_fill(struct spec_parts *p, const struct cdi_edits *e, s
     for (size_t i = 0; i < e->nodes_count; i++) {
         TRY(path_fill(&p->devices[spec->devices_count++], &e->nodes[i], msg));
     }
+    for (size_t i = 0; i < gpu->links_count; i++) {
+        TRY(path_fill(&spec->driver_links[spec->driver_links_count++], &gpu->links[i], msg));
+    }
+    spec->driver_branch = gpu->compat_driver;
     spec->devices = p->devices;
     spec->gpu = e->nodes_count > 0;
     return status_ok();
@@ -808,7 +792,7 @@ static struct status spec_fill(struct spec_parts *p, const struct start *s,
     }
     spec->interfaces = f->interfaces || s->gpus_count > 0;
     if (place->gpu != NULL) {
-        TRY(gpu_fill(p, &place->gpu->edits, msg));
+        TRY(gpu_fill(p, place->gpu, msg));
     }
     spec->gpu_simulated = s->gpus_count > 0 && spec->gpu == 0;
     TRY(volumes_fill(p, place, msg));
@@ -818,9 +802,6 @@ static struct status spec_fill(struct spec_parts *p, const struct start *s,
     TRY(python_env_fill(p, f, place, msg));
     if (spec->build_step != 0) {
         step_runners_move(spec, place);
-    }
-    if (place->gpu != NULL) {
-        inject_root_add(spec, place->gpu->files, place->gpu->files_count);
     }
     return status_ok();
 }
@@ -962,10 +943,13 @@ struct status instance_files_write(const char *folder, const struct start *s,
         mem_zalloc(gpus ? CELL_MOUNTS_MAX : MOUNTS_PLAIN + place->volumes_count, sizeof *p->mounts);
     p->devices = gpus ? mem_zalloc(CELL_DEVICES_MAX, sizeof *p->devices) : NULL;
     p->spec.layers = mem_zalloc(place->layers_count, sizeof *p->spec.layers);
-    struct status status =
-        p->mounts == NULL || p->spec.layers == NULL || (gpus && p->devices == NULL)
-            ? status_fail(msg, STATUS_NOMEM, "out of memory")
-            : spec_write(p, s, place, meta->uid, &fd, msg);
+    p->spec.driver_links =
+        mem_zalloc(place->gpu != NULL ? place->gpu->links_count : 0, sizeof *p->spec.driver_links);
+    const bool allocated = p->mounts != NULL && p->spec.layers != NULL &&
+                           p->spec.driver_links != NULL && (!gpus || p->devices != NULL);
+    struct status status = allocated ? spec_write(p, s, place, meta->uid, &fd, msg)
+                                     : status_fail(msg, STATUS_NOMEM, "out of memory");
+    mem_free(p->spec.driver_links);
     mem_free(p->mounts);
     mem_free(p->spec.layers);
     mem_free(p->devices);

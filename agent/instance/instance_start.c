@@ -25,8 +25,6 @@
 /* ---- Starting ---- */
 
 static void on_snapshot(void *data);
-static struct status spec_rewrite(struct instance *i, const struct start *start,
-                                  struct errmsg *msg);
 
 void instance_part_came(struct instance *i, struct status s, const char *message)
 {
@@ -41,11 +39,7 @@ void instance_part_came(struct instance *i, struct status s, const char *message
             on_snapshot(i);
             return;
         }
-        if (i->image_start.spec != NULL) {
-            s = spec_rewrite(i, &i->image_start, &msg);
-            i->image_start.spec = NULL;
-        }
-        s = status_is_ok(s) ? instance_launch_in_turn(i, &msg) : s;
+        s = instance_launch_in_turn(i, &msg);
         message = msg.text;
     }
     if (!status_is_ok(s)) {
@@ -385,10 +379,6 @@ static struct status parts_get(struct instance *i, const struct start *s, bool *
     struct instance_table *t = i->table;
     *here = false;
     TRY(instance_images_get(i, s, msg));
-    if (i->image_waiting && s->gpus_count > 0 &&
-        !status_is_ok(start_copy(&i->arena, s, &i->image_start))) {
-        return status_fail(msg, STATUS_NOMEM, "out of memory");
-    }
     code_store_doubt(t->config.code, &s->revision, s->restarted_ms);
     TRY(code_store_get(t->config.code, &s->revision, s->spec->chunks, &i->wait, here, msg));
     i->code_waiting = !*here;
@@ -448,17 +438,8 @@ static struct status gpus_get(const struct instance *i, const struct start *s,
                               struct gpu_edits *out, struct errmsg *msg)
 {
     const struct instance_table *t = i->table;
-    bool image = s->spec->image != NULL && s->spec->image[0] != '\0';
     *out = (struct gpu_edits){.libraries = false};
-    if (t->config.gpus == NULL) {
-        return status_ok();
-    }
-    /* Another root needs all libraries of a CDI file. Without a file, it may have its own. */
-    const bool host_root = !image && i->root[0] == '\0';
-    const struct status status = agent_gpus_inject(t->config.gpus, s, host_root, out, msg);
-    return status.code == STATUS_UNSUPPORTED && !image && !host_root
-               ? agent_gpus_inject(t->config.gpus, s, true, out, msg)
-               : status;
+    return t->config.gpus != NULL ? agent_gpus_inject(t->config.gpus, s, out, msg) : status_ok();
 }
 
 static struct status spec_rewrite(struct instance *i, const struct start *start, struct errmsg *msg)

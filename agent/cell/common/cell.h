@@ -87,6 +87,7 @@ enum {
     CELL_ROOT_LAYERS_MAX = 127,
     CELL_STEP_MOUNTS_MAX = 1024,
     CELL_DEVICES_MAX = 96,
+    CELL_DRIVER_LINKS_MAX = 768,
     CELL_GROUPS_MAX = 64,
     CELL_IDS = 65536,       /* users and groups of a cell that has more than one */
     CELL_UPPER_FD = 900,    /* the supervisor's descriptor of a writable root's upper directory */
@@ -109,6 +110,11 @@ enum {
 #define CELL_ETC_HOSTS "127.0.0.1 localhost\n::1 localhost\n"
 
 #define CELL_SECRETS_FOLDER "/run/secrets"
+
+/* A GPU driver's files are mounted below the first directory. The others have links to them. */
+#define CELL_DRIVER_FILES "/run/skep-gpu/files"
+#define CELL_DRIVER_LIBRARIES "/run/skep-gpu/lib"
+#define CELL_DRIVER_PROGRAMS "/run/skep-gpu/bin"
 
 /* `skep-cell check-directory PATH` writes a struct cell_directory to stdout and exits with 0 if the
  * directory answers, else with an errno. If the variable is set, the directory's SHARED_MARKER must
@@ -219,6 +225,12 @@ struct cell_spec {
      * cell reaches them with the rights that the node gives to everybody. */
     struct cell_mount *devices;
     size_t devices_count;
+    /* Symbolic links to the driver's files: target is the link's path, and source where it points
+     * (agent/cell/driver_layer.h). */
+    struct cell_mount *driver_links;
+    size_t driver_links_count;
+    /* If it is not 0, an image's libcuda of a later branch replaces the driver's. */
+    uint32_t driver_branch;
     uint32_t gpu; /* 1: the devices are GPUs, and their system calls (gpu_ioctls.h) are needed */
     uint32_t gpu_simulated; /* 1: it has GPUs without devices (agent/cell/system_files.h) */
     /* 1: process 1 becomes the process of a snapshot; it has two descriptors more (struct

@@ -25,6 +25,7 @@ enum field_kind {
     FIELD_STEP_MOUNTS,
     FIELD_GROUPS,
     FIELD_DEVICES,
+    FIELD_DRIVER_LINKS,
     FIELD_WALLS
 };
 
@@ -70,6 +71,8 @@ static const struct field fields[] = {
     LIST_FIELD(mounts, FIELD_MOUNTS, false, CELL_MOUNTS_MAX),
     LIST_FIELD(layers, FIELD_LAYERS, false, CELL_LAYERS_MAX),
     LIST_FIELD(devices, FIELD_DEVICES, false, CELL_DEVICES_MAX),
+    LIST_FIELD(driver_links, FIELD_DRIVER_LINKS, false, CELL_DRIVER_LINKS_MAX),
+    NUMBER_FIELD(driver_branch, FIELD_U32, false, 1, UINT16_MAX),
     NUMBER_FIELD(gpu, FIELD_U32, false, 1, 1),
     NUMBER_FIELD(restore, FIELD_U32, false, 1, 1),
     NUMBER_FIELD(park, FIELD_U32, false, 1, 1),
@@ -157,6 +160,7 @@ void cell_spec_close(struct cell_spec *spec)
     mem_free(spec->root_layers);
     mem_free(spec->step_mounts);
     mem_free(spec->devices);
+    mem_free(spec->driver_links);
     mem_wipe(spec, sizeof *spec);
 }
 
@@ -280,6 +284,8 @@ static struct status field_encode(json_t *object, const struct cell_spec *spec,
         return set_groups(object, f->key, spec);
     case FIELD_DEVICES:
         return set_mounts(object, f->key, spec->devices, spec->devices_count, msg);
+    case FIELD_DRIVER_LINKS:
+        return set_mounts(object, f->key, spec->driver_links, spec->driver_links_count, msg);
     case FIELD_WALLS:
         return set_walls(object, f->key, spec->walls_not_needed);
     }
@@ -512,6 +518,8 @@ static struct status field_decode(const struct field *f, const json_t *value, st
         return groups_decode(f, value, out, msg);
     case FIELD_DEVICES:
         return mounts_decode(f, value, &out->devices, &out->devices_count, msg);
+    case FIELD_DRIVER_LINKS:
+        return mounts_decode(f, value, &out->driver_links, &out->driver_links_count, msg);
     case FIELD_WALLS:
         return walls_decode(f, value, out, msg);
     }

@@ -118,6 +118,17 @@ static struct status devices_check(const struct cell_spec *spec, struct errmsg *
     return status_ok();
 }
 
+static struct status driver_links_check(const struct cell_spec *spec, struct errmsg *msg)
+{
+    for (size_t i = 0; i < spec->driver_links_count; i++) {
+        const struct cell_mount *link = &spec->driver_links[i];
+        if (!path_is_plain(link->source) || !path_is_plain(link->target)) {
+            return status_fail(msg, STATUS_INVALID, "driver_links[%zu]: needs two plain paths", i);
+        }
+    }
+    return status_ok();
+}
+
 static struct status root_check(const struct cell_spec *spec, struct errmsg *msg)
 {
     if (spec->writable_root != 0 && spec->root[0] == '\0' && spec->build_step == 0) {
@@ -214,6 +225,7 @@ struct status cell_spec_check(const struct cell_spec *spec, struct errmsg *msg)
     TRY(root_check(spec, msg));
     TRY(step_check(spec, msg));
     TRY(devices_check(spec, msg));
+    TRY(driver_links_check(spec, msg));
     TRY(layers_check(spec, msg));
     return mounts_check(spec, msg);
 }

@@ -6,6 +6,8 @@
  *     ARCH_LOW_MAPS_AT        the same with the smallest address space that snapshots support
  *     ARCH_ADDRESS_BITS       the bits of a pointer that madvise and mremap take as its address
  *     ARCH_LOADER_DIRECTORY   where programs expect glibc's dynamic loader
+ *     ARCH_LIBRARY_DIRECTORY  where Debian and Ubuntu keep libraries
+ *     ARCH_LOADER_CACHE_FLAGS what marks a 64-bit library in /etc/ld.so.cache
  *     ARCH_RESTARTS_CALLS     whether the sentry can repeat a call that a signal has interrupted
  *
  * Thread: any; constants only, also for programs without a C library. */

@@ -10,6 +10,8 @@
 #define ARCH_LOW_MAPS_AT ARCH_LEGACY_MAPS_AT
 #define ARCH_ADDRESS_BITS UINT64_MAX
 #define ARCH_LOADER_DIRECTORY "/lib64"
+#define ARCH_LIBRARY_DIRECTORY "/usr/lib/x86_64-linux-gnu"
+#define ARCH_LOADER_CACHE_FLAGS 0x0303
 #define ARCH_RESTARTS_CALLS 1
 
 /* Most are older forms of calls that all architectures have. At rt_sigreturn, the sentry repeats a

@@ -16,9 +16,8 @@
 
 /* Only answers. */
 #define CHECK_STEPS_NONE ""
-/* These two create no context, so they take no device memory. */
-#define CHECK_STEPS_INIT "init"
-#define CHECK_STEPS_UUID "init,uuid"
+/* The agent's own check. On a broken GPU, cuInit often still succeeds. */
+#define CHECK_STEPS_KERNEL "init,uuid,kernel"
 /* For one device, and for several. */
 #define CHECK_STEPS_COMPUTE "init,uuid,kernel,pinned,managed"
 #define CHECK_STEPS_PEERS "init,uuid,peer,ipc"

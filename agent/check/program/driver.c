@@ -1,15 +1,13 @@
 #include "agent/check/program/driver.h"
 
 #include "agent/check/program/check_program.h"
-#include "proto/gpu_cdi.h"
 
 #include <dlfcn.h>
 #include <stdio.h>
 #include <string.h>
 
-#define FIX_INSTALL "install the NVIDIA driver's libraries, then run " GPU_CDI_COMMAND
-#define FIX_MISMATCH                                                                               \
-    "reboot to load the kernel module of the installed driver, then run " GPU_CDI_COMMAND
+#define FIX_INSTALL "install the NVIDIA driver's libraries"
+#define FIX_MISMATCH "reboot to load the kernel module of the installed driver"
 #define FIX_RESET "look for Xid errors in dmesg, and reset the GPU with nvidia-smi --gpu-reset"
 
 /* F(code, name in cuda.h, fix) */
@@ -18,8 +16,7 @@
     F(34, CUDA_ERROR_STUB_LIBRARY, FIX_INSTALL)                                                    \
     F(46, CUDA_ERROR_DEVICE_UNAVAILABLE,                                                           \
       "stop the GPU's other users, or run nvidia-smi --compute-mode=DEFAULT")                      \
-    F(100, CUDA_ERROR_NO_DEVICE,                                                                   \
-      "check that nvidia-smi works for an ordinary user, then run " GPU_CDI_COMMAND)               \
+    F(100, CUDA_ERROR_NO_DEVICE, "check that nvidia-smi works for an ordinary user")               \
     F(214, CUDA_ERROR_ECC_UNCORRECTABLE, FIX_RESET)                                                \
     F(221, CUDA_ERROR_JIT_COMPILER_NOT_FOUND, FIX_INSTALL)                                         \
     F(719, CUDA_ERROR_LAUNCH_FAILED, FIX_RESET)                                                    \

@@ -18,7 +18,7 @@
 enum { BYTES = STEPS_WORDS * sizeof(uint32_t), BLOCK_THREADS = 128 };
 
 #define CALL(...) TRY(DRIVER(&s->driver, msg, __VA_ARGS__))
-#define FIX_CDI CHECK_FIX "run " GPU_CDI_COMMAND
+#define FIX_CDI CHECK_FIX "if the node has a CDI file, run " GPU_CDI_COMMAND
 
 static struct status pass(struct steps *s, const char *what)
 {

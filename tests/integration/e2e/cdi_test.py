@@ -2,6 +2,7 @@
 
 import json
 import os
+import pathlib
 import re
 import shutil
 import socket
@@ -9,11 +10,12 @@ import subprocess
 
 from gpus import GpuCase
 from projects import write_files
+from sandboxes_test import skep
 
 NVML = """count=1
 driver=580.95.05
 cuda=13000
-0.uuid=GPU-00000000-0000-0000-0000-000000000001
+0.uuid=GPU-00000000-0000-0000-0000-000000000002
 0.name=NVIDIA L4
 0.pci=00000000:3B:00.0
 0.total=24152899584
@@ -25,7 +27,7 @@ CDI = """---
 cdiVersion: 0.5.0
 kind: nvidia.com/gpu
 devices:
-    - name: GPU-00000000-0000-0000-0000-000000000001
+    - name: GPU-00000000-0000-0000-0000-000000000002
       containerEdits:
         deviceNodes:
             - {path: /dev/nvidia2, hostPath: /dev/zero, major: 195, minor: 2, fileMode: 438, permissions: rwm}
@@ -62,13 +64,16 @@ CHECKS = """set -ex
 [ "$LD_LIBRARY_PATH" = /app/lib:/run/skep-gpu/lib ]
 [ "$NVIDIA_VISIBLE_DEVICES" = "$SKEP_GPUS" ]
 [ "$TRITON_LIBCUDA_PATH/libcuda.so" -ef /run/skep-gpu/lib/libcuda.so.1 ]
+set -- /usr/lib/*-linux-gnu/libcuda.so.1
+[ "$1" -ef /run/skep-gpu/lib/libcuda.so.1 ]
+[ -z "$(LD_LIBRARY_PATH= LD_PRELOAD=libcuda.so.1 /bin/sh -c : 2>&1)" ]
 [ /dev/dri/by-path/pci-0000:3b:00.0-card -ef /dev/dri/card1 ]
 [ -S /run/nvidia-persistenced/socket ]
 [ -S /var/run/nvidia-persistenced/socket ]
 [ -s /etc/vulkan/icd.d/nvidia_icd.json ]
 [ -s /lib/firmware/nvidia/580.95.05/gsp_test.bin ]
 if (echo >>/etc/vulkan/icd.d/nvidia_icd.json); then exit 1; fi
-nvidia-test-smi
+PATH=/usr/bin nvidia-test-smi
 """
 
 
@@ -103,8 +108,8 @@ class Cdi(GpuCase):
         cluster.environ["FAKE_NVML_FILE"] = self.says(NVML)
         self.configure("n1", f"gpu: {{shared: yes, library: {os.environ['SKEP_FAKE_NVML']}, cdi: [{host}]}}\n")
         self.showing("n1", lambda row: row["gpu_count"] == 1, "the driver's GPU")
-        for image in ("default", "shell"):
-            manifest = {"name": "checks", "command": ["/bin/sh", "-c", f"{CHECKS}echo {image}"], "image": image,
+        for image, keys in ("default", {}), ("shell", {}), ("shell", {"root": "writable"}):
+            manifest = {"name": "checks", "command": ["/bin/sh", "-c", f"{CHECKS}echo {image}"], "image": image, **keys,
                         "env": {"LD_LIBRARY_PATH": "/app/lib", "PATH": "/bin"}, "resources": {"memory": "64Mi", "gpu": {"share": "250m"}}}
             write_files(app, {"skep.yaml": json.dumps(manifest)})
             cluster.skep("deploy", "--no-trial", app)
@@ -127,14 +132,13 @@ class Cdi(GpuCase):
         self.cluster.skep("deploy", "--no-trial", app)
         return self.cluster.call("checks").decode().split()
 
-    def test_a_cell_starts_at_the_limits_of_mounts_and_entries(self):
+    def test_a_cell_gets_hundreds_of_files(self):
         root = f"{self.cluster.folder}/large"
-        # With /etc, /usr and /usr/lib, the cell rebuilds almost INJECT_ROOT_ENTRIES_MAX entries.
         write_files(root, {f"usr/share/package-with-a-long-name-{n}/file": "" for n in range(1180)})
         self.import_image(root, "large")
         self.use_driver(f"{self.cluster.folder}/many", [("libcuda", f"/usr/lib64/libnvidia-part{n}.so.580.95.05") for n in range(200)] +
                         [("data", f"/usr/share/nvidia-test/{n}.json") for n in range(48)])
-        script = "set -- /run/skep-gpu/*/*; echo $#; set -- /usr/share/nvidia-test/*; echo $#"
+        script = "set -- /usr/lib/*/libnvidia-part*.05; echo $#; set -- /usr/share/nvidia-test/*; echo $#"
         for image in ("large", "default"):
             self.assertEqual(self.output_of(script, image, {f"V{n}": "x" * 400 for n in range(64)}), ["200", "48"])
 
@@ -142,13 +146,33 @@ class Cdi(GpuCase):
         for name, version in ("newer", "590.44.01"), ("older", "570.124.06"):
             root = f"{self.cluster.folder}/{name}"
             write_files(root, {f"usr/local/cuda-13/compat/libcuda.so.{version}": ""})
+            os.symlink(f"libcuda.so.{version}", f"{root}/usr/local/cuda-13/compat/libcuda.so.1")
             os.symlink("/usr/local/cuda-13", f"{root}/usr/local/cuda")
             self.import_image(root, name)
         self.use_driver(f"{self.cluster.folder}/compat", [])
-        script = "echo $LD_LIBRARY_PATH"
-        self.assertEqual(self.output_of(script, "newer", {}), ["/usr/local/cuda/compat:/run/skep-gpu/lib"])
-        self.assertEqual(self.output_of(script, "older", {}), ["/run/skep-gpu/lib"])
-        self.assertNotIn("compat", self.output_of(script, "newer", {"LD_LIBRARY_PATH": "/run/skep-gpu/lib"})[0])
+        script = "set -- /usr/lib/*-linux-gnu/libcuda.so.1; [ -s $1 ] && echo node || { [ $1 -ef /usr/local/cuda/compat/libcuda.so.1 ]; echo image; }"
+        self.assertEqual(self.output_of(script, "newer", {}), ["image"])
+        self.assertEqual(self.output_of(script, "older", {}), ["node"])
+        self.assertEqual(self.output_of(script, "newer", {"LD_LIBRARY_PATH": "/run/skep-gpu/lib"}), ["node"])
+
+    def test_a_saved_sandbox_has_nothing_of_the_driver(self):
+        cluster, app = self.cluster, f"{self.cluster.folder}/box"
+        self.import_image(f"{cluster.folder}/base", "base")
+        self.use_driver(f"{cluster.folder}/saved", [])
+        for name, resources in ("with", {"gpu": {"share": "250m"}}), ("without", {}):
+            manifest = {"name": name, "command": ["/bin/sh"], "image": "base", "isolation": "cell", "sandbox": {"max": 1},
+                        "resources": {"memory": "64Mi", **resources}}
+            write_files(app, {"skep.yaml": json.dumps(manifest)})
+            cluster.skep("deploy", "--no-trial", app)
+            self.addCleanup(cluster.skep, "function", "delete", name, "--yes")
+        listing = ["/bin/sh", "-c", "for f in /mine /etc/ld.so.cache /usr/bin/nvidia* /usr/lib/*/libcuda.so; do [ -e $f -o -h $f ] && echo ${f##*/}; done"]
+        with skep.Client(**json.loads(pathlib.Path(cluster.contexts).with_name("web.json").read_text())) as client:
+            with client.function("with").sandbox() as box:
+                box.write("/mine", "")
+                self.assertEqual(box.run(listing).stdout.split(), [b"mine", b"ld.so.cache", b"nvidia-test-smi", b"libcuda.so"])
+                box.save("state")
+            with client.function("without").sandbox(saved="state") as box:
+                self.assertEqual(box.run(listing).stdout.split(), [b"mine"])
 
     def test_a_file_in_another_users_private_directory_is_skipped(self):
         host = f"{self.cluster.folder}/private"

@@ -1,13 +1,14 @@
-"""A node offers only what works: it is ready after a cell has started, and offers a GPU after cuInit has succeeded in a cell."""
+"""A node offers only what works: it is ready after a cell has started, and offers a GPU after a kernel has run on it in a cell."""
 
 import json
 import os
+import signal
 import unittest
 
 from cluster import BIN, FAILED, run, wait_for
 from gpus import FakeDriver, GpuCase, gpu_uuid
 
-PASSED = "CUDA starts in a cell"
+PASSED = "a CUDA kernel runs in a cell"
 ROLL = ["node", "roll", "--no-restart", "--no-drain", "--timeout", "1s", "--"]
 
 
@@ -67,6 +68,18 @@ class SelfCheck(GpuCase):
         report = self.cluster.skep("host", "check", "--config", f"{self.cluster.data}/n1/config.yaml", "-o", "json").stdout
         self.assertEqual([row["detail"] for row in json.loads(report)["checks"] if row["gpu"]], ["in use by an instance"])
 
+    def test_a_gpu_runs_a_kernel_before_it_is_offered_and_after_an_instance_fails(self):
+        self.driver.describe("cuLaunchKernel=719")
+        self.configure("n1", self.driver.config)
+        self.assertIn("cuLaunchKernel", self.last_gpu(lambda gpu: gpu["health"] == "failed", "the GPU is withheld")["why"])
+        self.driver.describe()
+        self.deploy("model", "{memory: 64Mi, gpu: {count: 1}}")
+        self.assertEqual(self.cluster.call("model"), b"done\n")
+        checks, (first,) = self.cluster.log("n1").count(PASSED), self.cluster.ps("model")
+        os.kill(self.cluster.cell_pid("n1", first["instance"]), signal.SIGKILL)
+        wait_for(lambda: [row for row in self.cluster.ps("model") if row["instance"] != first["instance"] and row["state"] == "ready"], "the next instance")
+        self.assertEqual(self.cluster.log("n1").count(PASSED), checks + 1)
+
     def test_a_desktop_works_after_a_boot_and_after_xid_109(self):
         uvm, modprobe = self.driver.directory / "uvm", self.driver.directory / "nvidia-modprobe"
         modprobe.write_text(f'#!/bin/sh\n[ "$*" = "-u -c 0" ] && ln -sf /dev/null {uvm}\n')
@@ -92,11 +105,10 @@ class SelfCheck(GpuCase):
         self.assertIn("which was not assigned", self.last_gpu(lambda gpu: gpu["health"] == "failed", "the instance is withheld")["why"])
         partition(0)
         self.last_gpu(lambda gpu: (gpu["health"], gpu["dirty"]) == ("ok", ""), "the instance is offered")
-        self.assertNotIn("gpu_images_why", self.show("n1"))
         self.addCleanup(self.cluster.skep, "node", "uncordon", "n1")
         breaks = f"rm {self.driver.directory}/nvidia.json; for _ in $(seq 200); do {BIN}/skep node show n1 | grep -qw failed && break; sleep 0.1; done"
         self.fails(FAILED, *ROLL, "sh", "-c", breaks, says="fewer GPUs work than before: a CDI file is needed")
-        self.assertIn("nvidia-ctk cdi generate", self.show("n1")["gpu_images_why"])
+        self.assertIn("nvidia-ctk cdi generate", self.show("n1")["gpus"][-1]["fix"])
 
     def test_a_roll_that_removes_all_mig_instances_fails_until_they_are_back(self):
         whole = ["0.mig=1", "0.xid=13"]  # Each new error makes the agent read the device at once.

@@ -27,6 +27,13 @@ static void note(struct recording *r, const char *format, ...)
     r->size += (size_t)n;
 }
 
+static void on_gpu_doubt(void *data, const char *uuid)
+{
+    struct recording *r = data;
+    (void)uuid;
+    r->gpu_doubts++;
+}
+
 static const char *state_text(uint32_t state)
 {
     static const char *const names[] = {"?", "STARTING", "READY", "STOPPING", "ENDED"};
@@ -221,6 +228,7 @@ static int setup(void **state, uint64_t term_heard)
                                   .lead = on_lead,
                                   .unix_ms = on_clock,
                                   .random = on_random,
+                                  .gpu_doubt = on_gpu_doubt,
                                   .answer = on_answer,
                                   .stream = on_stream};
     assert_true(status_is_ok(agent_core_new(&r->core, &config, &env)));

@@ -24,6 +24,7 @@ struct recording {
     enum status_code invoke_code; /* what env.invoke and env.stream answer */
     bool send_fails, items_fail, answers_fail;
     uint64_t now_us;
+    size_t gpu_doubts;
     size_t ended_sums; /* sent in call_records */
     /* of the last request with one; its origin lasts as long as its attempt */
     struct caller caller;

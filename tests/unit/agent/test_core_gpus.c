@@ -116,6 +116,33 @@ static void changes_are_counted_for_whoever_checks_the_devices(void **state)
     recording_clear(r);
 }
 
+/* Returns how many devices are doubted after a stop that follows a call with this result. */
+static size_t doubts_after(struct recording *r, unsigned n, enum status_code code)
+{
+    r->gpu_doubts = 0;
+    start(r, n, 2, "GPU-0", "GPU-1");
+    agent_core_instance_ready(r->core, r->now_us, instance_n(n), 1, 1234, NULL);
+    receive_invoke(r, 1, 5, n, n, 1000);
+    result_of(r, n, code, "");
+    receive_stop(r, 1, 5, n, false);
+    agent_core_instance_ended(r->core, r->now_us, instance_n(n), STATUS_OK, "");
+    return r->gpu_doubts;
+}
+
+static void the_devices_of_an_instance_that_failed_are_doubted(void **state)
+{
+    struct recording *r = *state;
+    assert_int_equal(doubts_after(r, 1, STATUS_OK), 0);
+    assert_int_equal(doubts_after(r, 2, STATUS_FAILED), 2);
+    start(r, 3, 1, "GPU-2", NULL);
+    agent_core_instance_ended(r->core, r->now_us, instance_n(3), STATUS_CRASHED, "gone");
+    assert_int_equal(r->gpu_doubts, 3);
+    r->start_code = STATUS_NOT_FOUND;
+    start(r, 4, 1, "GPU-2", NULL);
+    assert_int_equal(r->gpu_doubts, 4);
+    recording_clear(r);
+}
+
 static void report_check(void *arg, const struct instance_report *report)
 {
     assert_int_equal(report->gpus_count, 1);
@@ -258,6 +285,7 @@ int main(void)
         TEST(what_cannot_be_had_is_refused_with_its_reason),
         TEST(the_number_of_devices_must_be_the_wanted_one),
         TEST(changes_are_counted_for_whoever_checks_the_devices),
+        TEST(the_devices_of_an_instance_that_failed_are_doubted),
         TEST(an_adopted_instance_goes_on_holding_its_devices),
         TEST(shares_of_one_function_add_up_to_the_whole),
         TEST(a_share_needs_the_operator_s_word_and_is_less_than_the_whole),

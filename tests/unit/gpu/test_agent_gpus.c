@@ -108,7 +108,7 @@ static void simulated_devices_need_nothing_in_the_cell(void **state)
     struct errmsg msg;
     struct text held = {.text = "SIM-n1-0"};
     const struct start s = {.gpus = &held, .gpus_count = 1};
-    assert_int_equal(agent_gpus_inject(w->gpus, &s, true, &e, &msg).code, STATUS_OK);
+    assert_int_equal(agent_gpus_inject(w->gpus, &s, &e, &msg).code, STATUS_OK);
     assert_int_equal(e.edits.nodes_count + e.edits.mounts_count + e.edits.env_count, 0);
     gpu_edits_close(&e);
 }

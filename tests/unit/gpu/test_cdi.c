@@ -157,12 +157,12 @@ static void put(const char *name, const void *text, size_t size)
     assert_int_equal(fclose(f), 0);
 }
 
-static struct status inject(const struct gpu_wanted *wanted, size_t count, bool host_root,
-                            struct gpu_edits *out, struct errmsg *broken, struct errmsg *msg)
+static struct status inject(const struct gpu_wanted *wanted, size_t count, struct gpu_edits *out,
+                            struct errmsg *broken, struct errmsg *msg)
 {
     const char *folders[] = {"/nonexistent", folder};
     const struct gpu_sources sources = {
-        .folders = folders, .folders_count = 2, .dev = folder, .host_root = host_root};
+        .folders = folders, .folders_count = 2, .dev = folder, .driver = {folder, "580.95.05"}};
     return gpu_inject(&sources, wanted, count, out, broken, msg);
 }
 
@@ -176,7 +176,7 @@ static void devices_are_found_by_uuid_or_index(void **state)
     put("a.yaml", yaml, strlen(yaml));
     put("b.json", "{", 1);
     put("c.txt", "{", 1);
-    assert_int_equal(inject(wanted, 2, true, &e, &broken, &msg).code, STATUS_OK);
+    assert_int_equal(inject(wanted, 2, &e, &broken, &msg).code, STATUS_OK);
     assert_non_null(strstr(broken.text, "b.json"));
     assert_int_equal(e.edits.nodes_count, 2);
     assert_string_equal(e.edits.nodes[0].inside, "/dev/nvidia1");
@@ -193,7 +193,7 @@ static void a_device_that_no_file_has_is_an_error(void **state)
     struct errmsg broken, msg;
     const struct gpu_wanted wanted = {.uuid = "GPU-9", .index = "9", .has_minor = true};
     put("a.yaml", yaml, strlen(yaml));
-    assert_int_equal(inject(&wanted, 1, true, &e, &broken, &msg).code, STATUS_NOT_FOUND);
+    assert_int_equal(inject(&wanted, 1, &e, &broken, &msg).code, STATUS_NOT_FOUND);
     assert_non_null(strstr(msg.text, "a.yaml is stale: it does not list GPU-9; fix: run "));
 }
 
@@ -203,10 +203,10 @@ static void a_node_that_is_no_character_device_is_refused(void **state)
     struct gpu_edits e;
     struct errmsg broken, msg;
     const struct gpu_wanted wanted = {.uuid = "GPU-9", .index = "9", .has_minor = true, .minor = 3};
-    assert_int_equal(inject(&wanted, 1, true, &e, &broken, &msg).code, STATUS_NOT_FOUND);
+    assert_int_equal(inject(&wanted, 1, &e, &broken, &msg).code, STATUS_NOT_FOUND);
     assert_non_null(strstr(msg.text, "nvidiactl"));
     put("nvidiactl", "", 0);
-    assert_int_equal(inject(&wanted, 1, true, &e, &broken, &msg).code, STATUS_UNSUPPORTED);
+    assert_int_equal(inject(&wanted, 1, &e, &broken, &msg).code, STATUS_UNSUPPORTED);
     assert_non_null(strstr(msg.text, "not a character device"));
 }
 
@@ -222,13 +222,14 @@ static void without_files_a_gpu_has_the_usual_nodes(void **state)
         (void)snprintf(path, sizeof path, "%s/%s", folder, names[i]);
         assert_int_equal(symlink("/dev/null", path), 0);
     }
-    assert_int_equal(inject(&wanted, 1, true, &e, &broken, &msg).code, STATUS_OK);
+    put("libcuda.so.580.95.05", "", 0);
+    assert_int_equal(inject(&wanted, 1, &e, &broken, &msg).code, STATUS_OK);
     assert_int_equal(e.edits.nodes_count, 3);
     assert_string_equal(e.edits.nodes[2].inside, "/dev/nvidia3");
     assert_string_equal(e.edits.nodes[2].outside, "/dev/null");
     gpu_edits_close(&e);
     wanted.mig = true;
-    assert_int_equal(inject(&wanted, 1, true, &e, &broken, &msg).code, STATUS_UNSUPPORTED);
+    assert_int_equal(inject(&wanted, 1, &e, &broken, &msg).code, STATUS_UNSUPPORTED);
     assert_non_null(strstr(msg.text, "a CDI file is needed"));
 }
 
@@ -284,18 +285,22 @@ static void libraries_and_programs_lie_in_folders_of_their_own(void **state)
         "cdiVersion: 0.6.0\nkind: nvidia.com/gpu\ndevices: [{name: GPU-1}]\n", folder, folder,
         folder);
     put("cdi.yml", text, strlen(text));
-    assert_int_equal(inject(&wanted, 1, true, &e, &broken, &msg).code, STATUS_OK);
+    assert_int_equal(inject(&wanted, 1, &e, &broken, &msg).code, STATUS_OK);
     assert_int_equal(e.edits.mounts_count, 4);
-    assert_string_equal(e.edits.mounts[0].inside, INJECT_LIBRARIES "/libnvidia-ml.so.1");
-    assert_string_equal(e.edits.mounts[1].inside, INJECT_PROGRAMS "/nvidia-smi");
+    static const char *const links[][2] = {
+        {CELL_DRIVER_LIBRARIES "/a.so.5", CELL_DRIVER_FILES "/usr/lib/x/a.so.5"},
+        {CELL_DRIVER_LIBRARIES "/libnvidia-ml.so.1", CELL_DRIVER_FILES "/usr/lib/x/a.so.5"},
+        {CELL_DRIVER_LIBRARIES "/a.so", CELL_DRIVER_FILES "/usr/lib/x/a.so.5"},
+        {CELL_DRIVER_PROGRAMS "/nvidia-smi", CELL_DRIVER_FILES "/usr/bin/nvidia-smi"},
+        {"/etc/vulkan/icd.json", CELL_DRIVER_FILES "/etc/vulkan/icd.json"},
+        {CELL_DRIVER_LIBRARIES "/os.so", CELL_DRIVER_FILES "/usr/lib/os.so"},
+    };
+    assert_int_equal(e.links_count, sizeof links / sizeof links[0]);
+    for (size_t i = 0; i < e.links_count; i++) {
+        assert_string_equal(e.links[i].inside, links[i][0]);
+        assert_string_equal(e.links[i].outside, links[i][1]);
+    }
     assert_true(e.libraries && e.programs);
-    assert_string_equal(e.edits.mounts[3].inside, INJECT_LIBRARIES "/a.so.5");
-    assert_int_equal(e.files_count, 1);
-    assert_string_equal(e.files[0].inside, "/etc/vulkan/icd.json");
-    gpu_edits_close(&e);
-    assert_int_equal(inject(&wanted, 1, false, &e, &broken, &msg).code, STATUS_OK);
-    assert_int_equal(e.edits.mounts_count, 4);
-    assert_string_equal(e.edits.mounts[2].inside, INJECT_LIBRARIES "/os.so");
     gpu_edits_close(&e);
 }
 

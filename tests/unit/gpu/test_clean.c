@@ -57,6 +57,22 @@ static void foreign_processes_make_a_free_device_dirty(void **state)
     assert_string_equal(reports[1].dirty, "");
 }
 
+static void the_agents_own_check_is_no_dirt_but_must_be_gone(void **state)
+{
+    (void)state;
+    (void)clean_read(&clean, &inventory, 0);
+    clean_lend(&clean, "GPU-0");
+    reports[0].processes = 1;
+    assert_false(clean_read(&clean, &inventory, 1));
+    assert_string_equal(reports[0].dirty, "");
+    clean_take_back(&clean, "GPU-0", 2);
+    reports[0].processes = 0;
+    (void)clean_read(&clean, &inventory, 1);
+    assert_string_not_equal(reports[0].dirty, "");
+    assert_true(clean_read(&clean, &inventory, 2));
+    assert_string_equal(reports[0].dirty, "");
+}
+
 static void a_desktop_does_not_make_its_device_dirty(void **state)
 {
     (void)state;
@@ -187,6 +203,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup(name, setup)
         TEST(a_free_device_without_processes_is_clean),
         TEST(foreign_processes_make_a_free_device_dirty),
+        TEST(the_agents_own_check_is_no_dirt_but_must_be_gone),
         TEST(an_instance_may_use_what_it_holds),
         TEST(a_device_waits_for_a_reading_of_after_its_instance),
         TEST(memory_must_be_back_to_what_it_was),

@@ -1,8 +1,6 @@
-/* How CDI files are compared with the driver, and how their files fit into a cell's root. */
-#include "agent/gpu/cuda_compat.h"
+/* How CDI files are compared with the driver, and how the driver's files are found and linked. */
 #include "agent/gpu/inject.h"
-#include "agent/gpu/inject_root.h"
-#include "proto/message.h"
+#include "proto/gpu_cdi.h"
 #include "tests/unit/config/folder.h"
 
 #define HEAD "---\ncdiVersion: 0.5.0\nkind: nvidia.com/gpu\n"
@@ -15,18 +13,19 @@ static struct folder folder;
 static struct gpu_sources sources;
 static struct gpu_wanted wanted;
 static struct gpu_edits edits;
-static struct cell_spec cell;
+static struct errmsg skipped;
 
 static int setup(void **state)
 {
     (void)state;
     static const char *const folders[] = {folder.path};
-    static struct cell_mount mounts[CELL_MOUNTS_MAX];
+    static char libraries[PATH_BYTES];
     folder_open(&folder);
-    sources = (struct gpu_sources){.folders = folders, .folders_count = 1, .dev = folder.path};
+    sources = (struct gpu_sources){.folders = folders,
+                                   .folders_count = 1,
+                                   .dev = folder.path,
+                                   .driver = {folder_path(&folder, "lib64", libraries), "999.1"}};
     wanted = (struct gpu_wanted){.uuid = "GPU-a", .index = "0", .has_minor = true, .minor = 1};
-    cell = (struct cell_spec){.mounts = mounts};
-    memcpy(cell.root, folder.path, sizeof folder.path);
     return 0;
 }
 
@@ -41,9 +40,9 @@ static int teardown(void **state)
 /* `error` is a part of the message, or NULL for success. */
 static void expect(const char *error)
 {
-    struct errmsg broken, msg = {""};
+    struct errmsg msg = {""};
     gpu_edits_close(&edits);
-    const bool good = status_is_ok(gpu_inject(&sources, &wanted, 1, &edits, &broken, &msg));
+    const bool good = status_is_ok(gpu_inject(&sources, &wanted, 1, &edits, &skipped, &msg));
     if (error == NULL ? !good : good || strstr(msg.text, error) == NULL) {
         fail_msg("expected \"%s\", got \"%s\"", error != NULL ? error : "", msg.text);
     }
@@ -93,7 +92,6 @@ static void an_index_is_refused_where_the_minor_number_proves_nothing(void **sta
     wanted = (struct gpu_wanted){
         .uuid = "MIG-a", .index = "0:0", .mig = true, .has_minor = true, .minor = 1};
     expect(NULL);
-    assert_true(edits.mig_by_index);
     text_put(&folder, "a.yaml",
              HEAD "devices:\n" DEVICE("0:0", "nvidia1") DEVICE("MIG-b", "nvidia1"));
     expect("does not list MIG-a" FIX);
@@ -108,30 +106,93 @@ static void a_stale_file_does_not_hide_a_good_file(void **state)
     assert_string_equal(edits.edits.nodes[0].inside, "/dev/nvidia1");
 }
 
-static void an_image_needs_a_readable_file(void **state)
+/* Returns the name on the host of the file that the cell has at this path, or "". */
+static const char *file_at(const char *inside)
 {
-    (void)state;
-    const uint64_t empty = gpu_cdi_stamp(&sources);
-    expect("with an image" FIX);
-    text_put(&folder, "a.yaml", "kind: [");
-    const uint64_t broken = gpu_cdi_stamp(&sources);
-    expect("a.yaml:");
-    assert_false(gpu_has_cdi(&sources));
-    assert_true(broken != empty && broken == gpu_cdi_stamp(&sources));
-    common_put("");
-    assert_true(gpu_has_cdi(&sources) && broken != gpu_cdi_stamp(&sources));
+    for (const struct cdi_path *link = edits.links; link < edits.links + edits.links_count;
+         link++) {
+        for (size_t i = 0; strcmp(link->inside, inside) == 0 && i < edits.edits.mounts_count; i++) {
+            if (strcmp(edits.edits.mounts[i].inside, link->outside) == 0) {
+                return cdi_base_name(edits.edits.mounts[i].outside);
+            }
+        }
+    }
+    return "";
 }
 
-static void after_a_driver_upgrade_only_the_nodes_own_root_works(void **state)
+/* As in /usr/local/nvidia, with a library that an earlier driver has left. */
+static void driver_put(void)
+{
+    static const char *const directories[] = {"lib64", "bin", "OpenCL", "OpenCL/vendors"};
+    static const char *const files[] = {
+        "lib64/libcuda.so.999.1",   "lib64/libnvidia-nvvm70.so.4",   "lib64/libnvcuvid.so.998.1",
+        "lib64/libother.so.1",      "lib64/libnvoptix.so.999.1.sig", "bin/nvidia-smi",
+        "OpenCL/vendors/nvidia.icd"};
+    for (size_t i = 0; i < sizeof directories / sizeof directories[0]; i++) {
+        folder_put(&folder, directories[i]);
+    }
+    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+        text_put(&folder, files[i], "");
+    }
+    link_put(&folder, "nvidiactl", "/dev/null");
+    link_put(&folder, "nvidia-uvm", "/dev/null");
+    link_put(&folder, "nvidia1", "/dev/zero");
+}
+
+static void without_a_cdi_file_the_drivers_files_are_found(void **state)
+{
+    (void)state;
+    char path[PATH_BYTES];
+    driver_put();
+    expect(NULL);
+    assert_string_equal(skipped.text, "");
+    assert_string_equal(file_at(CELL_DRIVER_LIBRARIES "/libcuda.so"), "libcuda.so.999.1");
+    assert_string_equal(file_at(CELL_DRIVER_LIBRARIES "/libnvidia-nvvm70.so.4"),
+                        "libnvidia-nvvm70.so.4");
+    assert_string_equal(file_at(CELL_DRIVER_PROGRAMS "/nvidia-smi"), "nvidia-smi");
+    assert_string_equal(file_at("/etc/OpenCL/vendors/nvidia.icd"), "nvidia.icd");
+    assert_string_equal(file_at(CELL_DRIVER_LIBRARIES "/libnvcuvid.so"), "");
+    assert_string_equal(file_at(CELL_DRIVER_LIBRARIES "/libother.so"), "");
+    assert_string_equal(file_at(CELL_DRIVER_LIBRARIES "/libnvoptix.so"), "");
+    assert_true(edits.edits.cuda_compat);
+
+    const uint64_t installed = gpu_sources_stamp(&sources);
+    assert_int_equal(unlink(folder_path(&folder, "lib64/libcuda.so.999.1", path)), 0);
+    expect("lib64 has no libcuda.so.999.1; fix: install");
+    assert_true(installed != gpu_sources_stamp(&sources));
+}
+
+static void a_cdi_file_overrides_the_search(void **state)
+{
+    (void)state;
+    driver_put();
+    const uint64_t without = gpu_sources_stamp(&sources);
+    common_put("");
+    expect(NULL);
+    assert_int_equal(edits.links_count, 0);
+    assert_true(without != gpu_sources_stamp(&sources));
+}
+
+static void an_unreadable_file_is_named_and_passed_over(void **state)
+{
+    (void)state;
+    text_put(&folder, "a.yaml", "kind: [");
+    expect("a.yaml:");
+    driver_put();
+    expect(NULL);
+    assert_non_null(strstr(skipped.text, "a.yaml:"));
+}
+
+static void after_a_driver_upgrade_the_new_files_are_found(void **state)
 {
     (void)state;
     common_put(
         " mounts: [{hostPath: /usr/lib/libcuda.so.0.1, containerPath: /lib/libcuda.so.0.1}]");
     expect("a.yaml is stale: the node lacks /usr/lib/libcuda.so.0.1" FIX);
-    assert_false(gpu_has_cdi(&sources));
-    sources.host_root = true;
+    driver_put();
     expect(NULL);
-    assert_false(edits.libcuda);
+    assert_string_equal(file_at(CELL_DRIVER_LIBRARIES "/libcuda.so"), "libcuda.so.999.1");
+    assert_non_null(strstr(skipped.text, "a.yaml is stale"));
 }
 
 static void only_the_nodes_that_cuda_needs_must_exist(void **state)
@@ -175,31 +236,28 @@ static void links_are_followed_in_any_order_and_form(void **state)
                "     --link, 'loop.so::/loop.so', --link, 'gone::/c.so', --link, odd, --link]\n"
                " - args: [x, chmod, --link, 'libcuda.so.5::/d.so']\n");
     expect(NULL);
-    assert_int_equal(edits.edits.mounts_count, 4);
+    assert_int_equal(edits.edits.mounts_count, 1);
+    assert_int_equal(edits.links_count, 4);
     for (size_t i = 0; i < 4; i++) {
-        assert_string_equal(edits.edits.mounts[i].inside + sizeof INJECT_LIBRARIES, names[i]);
-        assert_string_equal(cdi_base_name(edits.edits.mounts[i].outside), "cuda");
+        assert_string_equal(edits.links[i].inside + sizeof CELL_DRIVER_LIBRARIES, names[i]);
+        assert_string_equal(file_at(edits.links[i].inside), "cuda");
     }
-    assert_true(edits.libcuda);
+    assert_string_equal(cdi_base_name(edits.libcuda), "cuda");
 }
 
-static void links_stop_at_the_limit_of_mounts(void **state)
+static void a_file_that_has_no_place_in_the_cell_is_left_out(void **state)
 {
     (void)state;
-    struct buffer b = {0};
     text_put(&folder, "a", "");
-    assert_true(status_is_ok(
-        buffer_printf(&b, " mounts: [{hostPath: @/a, containerPath: /a.so}]\n hooks:\n")));
-    for (int i = 0; i < INJECT_MOUNTS_MAX; i++) {
-        assert_true(status_is_ok(
-            buffer_printf(&b, " - args: [x, create-symlinks, '--link=a.so::/%d.so']\n", i)));
-    }
-    assert_true(status_is_ok(buffer_append(&b, "", 1)));
-    common_put((const char *)b.data);
-    buffer_close(&b);
+    common_put(" mounts:\n"
+               " - {hostPath: @/a, containerPath: /tmp/nvidia-mps}\n"
+               " - {hostPath: @/a, containerPath: /proc/a}\n"
+               " - {hostPath: @/a, containerPath: /run}\n"
+               " - {hostPath: @/a, containerPath: /etc/a}\n"
+               " - {hostPath: @/a, containerPath: /etc/a/b}\n");
     expect(NULL);
-    assert_int_equal(edits.edits.mounts_count, INJECT_MOUNTS_MAX);
-    assert_int_equal(edits.left_out, 1);
+    assert_string_equal(file_at("/etc/a"), "a");
+    assert_int_equal(edits.left_out, 4);
 }
 
 static void mig_device_write(FILE *f, const char *name, int first, int end)
@@ -242,88 +300,7 @@ static void a_file_for_56_mig_instances_loads(void **state)
     }
 }
 
-/* Returns where the cell gets a file, or "". */
-static const char *target_of(const char *inside)
-{
-    const size_t before = cell.mounts_count;
-    inject_root_add(&cell, &(struct cdi_path){inside, inside}, 1);
-    return cell.mounts_count > before ? cell.mounts[before].target : "";
-}
-
-static void links_in_an_image_are_resolved_within_it(void **state)
-{
-    (void)state;
-    folder_put(&folder, "usr");
-    text_put(&folder, "file", "");
-    link_put(&folder, "lib", "usr/./lib/");
-    link_put(&folder, "usr/absolute", "/lib");
-    link_put(&folder, "up", "../../../bin");
-    link_put(&folder, "loop", "loop");
-    link_put(&folder, "reserved", "/proc");
-    assert_string_equal(target_of("/lib/firmware/a"), "/usr/lib/firmware/a");
-    assert_string_equal(target_of("/usr/absolute/a"), "/usr/lib/a");
-    assert_string_equal(target_of("/up/a"), "/bin/a");
-    static const char *const skipped[] = {
-        "/loop/a",    "/file/a",      "/reserved/a", "/tmp/nvidia-mps",
-        "/usr/lib/a", "/usr/lib/a/b", "/usr"};
-    for (size_t i = 0; i < sizeof skipped / sizeof skipped[0]; i++) {
-        assert_string_equal(target_of(skipped[i]), "");
-    }
-}
-
-static void links_are_found_in_every_layer(void **state)
-{
-    (void)state;
-    static struct cell_mount layer;
-    folder_put(&folder, "layer");
-    link_put(&folder, "lib", "usr/lib");
-    link_put(&folder, "bin", "old");
-    link_put(&folder, "layer/bin", "new");
-    (void)snprintf(layer.source, sizeof layer.source, "%.1000s/layer", folder.path);
-    cell.root_layers = &layer;
-    cell.root_layers_count = 1;
-    assert_string_equal(target_of("/lib/a"), "/usr/lib/a");
-    assert_string_equal(target_of("/bin/a"), "/new/a");
-    cell.root_layers_count = 0;
-}
-
-static void a_file_is_skipped_beyond_the_limit_of_entries(void **state)
-{
-    (void)state;
-    folder_put(&folder, "etc");
-    for (int i = 0; i < INJECT_ROOT_ENTRIES_MAX; i++) {
-        char name[32];
-        (void)snprintf(name, sizeof name, "etc/%d", i);
-        text_put(&folder, name, "");
-    }
-    assert_string_equal(target_of("/etc/vulkan/a"), "/etc/vulkan/a");
-    cell.mounts_count = 0;
-    text_put(&folder, "etc/more", "");
-    assert_string_equal(target_of("/etc/vulkan/a"), "");
-}
-
-static void the_compat_libcuda_is_found_behind_links_and_in_layers(void **state)
-{
-    (void)state;
-    static struct cell_mount layer;
-    static const char *const directories[] = {
-        "usr", "usr/local", "opt", "opt/compat", "layer", "layer/opt", "layer/opt/compat"};
-    for (size_t i = 0; i < sizeof directories / sizeof directories[0]; i++) {
-        folder_put(&folder, directories[i]);
-    }
-    link_put(&folder, "usr/local/cuda", "/opt");
-    text_put(&folder, "opt/compat/libcuda.so.1", "");
-    assert_int_equal(inject_root_compat_branch(&cell), 0);
-    text_put(&folder, "opt/compat/libcuda.so.570.124.06", "");
-    assert_int_equal(inject_root_compat_branch(&cell), 570);
-    text_put(&folder, "layer/opt/compat/libcuda.so.580.95.05", "");
-    (void)snprintf(layer.source, sizeof layer.source, "%.1000s/layer", folder.path);
-    cell.root_layers = &layer;
-    cell.root_layers_count = 1;
-    assert_int_equal(inject_root_compat_branch(&cell), 580);
-}
-
-static void forward_compatibility_needs_the_hook_a_card_and_a_branch(void **state)
+static void a_cdi_file_must_enable_forward_compatibility(void **state)
 {
     (void)state;
     common_put("");
@@ -332,11 +309,6 @@ static void forward_compatibility_needs_the_hook_a_card_and_a_branch(void **stat
     common_put(" hooks: [{args: [nvidia-ctk, hook, enable-cuda-compat]}]");
     expect(NULL);
     assert_true(edits.edits.cuda_compat);
-    assert_true(cuda_compat_card_accepts("NVIDIA A100-SXM4-80GB"));
-    assert_false(cuda_compat_card_accepts("NVIDIA GeForce RTX 4090"));
-    const struct text env = {"NVIDIA_REQUIRE_CUDA=cuda>=13.0 brand=tesla,driver>=535,driver<536"};
-    assert_true(cuda_compat_image_accepts(&env, 1, 535) && cuda_compat_image_accepts(NULL, 0, 545));
-    assert_false(cuda_compat_image_accepts(&env, 1, 545));
 }
 
 int main(void)
@@ -346,18 +318,16 @@ int main(void)
         TEST(a_device_node_must_have_the_drivers_minor_number),
         TEST(an_index_is_refused_where_the_minor_number_proves_nothing),
         TEST(a_stale_file_does_not_hide_a_good_file),
-        TEST(an_image_needs_a_readable_file),
-        TEST(after_a_driver_upgrade_only_the_nodes_own_root_works),
+        TEST(without_a_cdi_file_the_drivers_files_are_found),
+        TEST(a_cdi_file_overrides_the_search),
+        TEST(an_unreadable_file_is_named_and_passed_over),
+        TEST(after_a_driver_upgrade_the_new_files_are_found),
         TEST(only_the_nodes_that_cuda_needs_must_exist),
         TEST(a_node_that_a_cell_cannot_open_is_refused),
         TEST(links_are_followed_in_any_order_and_form),
-        TEST(links_stop_at_the_limit_of_mounts),
+        TEST(a_file_that_has_no_place_in_the_cell_is_left_out),
         TEST(a_file_for_56_mig_instances_loads),
-        TEST(links_in_an_image_are_resolved_within_it),
-        TEST(links_are_found_in_every_layer),
-        TEST(the_compat_libcuda_is_found_behind_links_and_in_layers),
-        TEST(forward_compatibility_needs_the_hook_a_card_and_a_branch),
-        TEST(a_file_is_skipped_beyond_the_limit_of_entries),
+        TEST(a_cdi_file_must_enable_forward_compatibility),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

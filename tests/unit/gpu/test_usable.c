@@ -116,6 +116,30 @@ static void an_xid_error_is_checked_once_the_instance_has_gone(void **state)
     assert_true(is_offered(0));
 }
 
+static void an_instances_failure_makes_a_check_due(void **state)
+{
+    (void)state;
+    check("A", NULL, 0);
+    usable_doubt(&usable, "A");
+    (void)read_again();
+    assert_false(is_offered(0));
+    check("A", NULL, 0);
+    assert_true(is_offered(0));
+}
+
+static void a_device_that_recovers_is_checked_again(void **state)
+{
+    (void)state;
+    check("A", NULL, 0);
+    driver[0].health = GPU_HEALTH_DEGRADED;
+    (void)read_again();
+    driver[0].health = GPU_HEALTH_OK;
+    (void)read_again();
+    assert_false(is_offered(0));
+    check("A", NULL, 0);
+    assert_true(is_offered(0));
+}
+
 static void a_check_that_an_error_overtakes_does_not_count(void **state)
 {
     (void)state;
@@ -182,6 +206,8 @@ int main(void)
         cmocka_unit_test_setup(a_failed_check_is_repeated_at_growing_intervals, setup),
         cmocka_unit_test_setup(a_changed_setup_makes_all_checks_due, setup),
         cmocka_unit_test_setup(an_xid_error_is_checked_once_the_instance_has_gone, setup),
+        cmocka_unit_test_setup(an_instances_failure_makes_a_check_due, setup),
+        cmocka_unit_test_setup(a_device_that_recovers_is_checked_again, setup),
         cmocka_unit_test_setup(a_check_that_an_error_overtakes_does_not_count, setup),
         cmocka_unit_test_setup(busy_and_unhealthy_devices_are_left_alone, setup),
         cmocka_unit_test_setup(a_mig_instance_is_checked_after_an_error_of_its_gpu, setup),
