@@ -33,7 +33,7 @@ set(themes smoke tutorials ordinary access owners audit backup hold disaster dur
 if(NOT SKEP_SANITIZE)
   list(APPEND themes channels lanes prefetch build_steps mounted_stacks image_stacks image_habits dockerfiles)
   list(APPEND themes base_image large_layers large_files large_model split_model snapshot_files models onnx_model model_failover exercise_verdicts readme_model real_models vllm pypi_projects gvisor_root public_images entry_points saves code_folder)
-  list(APPEND themes encryption image vault layers requirements environments lock_files registry ecosystems ml_cell torch web_apps libcuda cdi self_check host_check old_kernel dev_sudo)
+  list(APPEND themes encryption image vault layers requirements environments lock_files registry ecosystems ml_cell torch web_apps libcuda cdi gpu_suite self_check host_check old_kernel dev_sudo)
   list(APPEND themes stacks readiness server_health server_snapshots model_servers server_calls nested_streams calling_apps sandboxes sandbox_options sandbox_urls tunnels vite_example workstations python_store python_sandboxes python_apps package_commands python_images modal_libraries builders remote_builds build_credentials guides operate scheduled_time)
   list(APPEND themes remote_calls python_web lost_gateway)
 endif()

@@ -6,7 +6,7 @@ target_compile_definitions(fake_nvml_old PRIVATE FAKE_NVML_OLD)
 add_library(no_nvml MODULE no_nvml.c)
 
 # And a libcuda.so.1, for both sides of a checkpoint.
-set(fake_cuda_sources fake_cuda.c fake_cuda_compute.c fake_cuda_memory.c fake_cuda_ranks.c)
+set(fake_cuda_sources fake_cuda.c fake_cuda_compute.c fake_cuda_memory.c fake_cuda_ranks.c fake_cuda_streams.c)
 add_library(fake_cuda MODULE ${fake_cuda_sources})
 add_library(fake_cuda_old MODULE ${fake_cuda_sources})
 target_compile_definitions(fake_cuda_old PRIVATE FAKE_CUDA_OLD)

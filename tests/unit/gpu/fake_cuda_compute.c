@@ -9,7 +9,8 @@
  *     FAKE_CUDA_FAULT=restored=CODE    copies and allocations after a restore return that code
  *     FAKE_CUDA_FAULT=child=CODE       checkpoints return that code, except that of process 1
  *
- * It runs no PTX: each launch computes what the kernel of skep-check does. */
+ * It runs no PTX: each launch computes what the kernel of skep-check does. A kernel whose name
+ * begins with "poison" breaks the context instead, so that all later work fails. */
 #include "tests/unit/gpu/fake_cuda.h"
 
 #include <fcntl.h>
@@ -29,6 +30,7 @@ struct ipc_handle {
 
 static struct context contexts[NODES_MAX];
 static struct context *current;
+static bool is_broken;
 
 void fake_hang(void)
 {
@@ -62,6 +64,9 @@ static int device_check(int device)
 
 static int context_check(void)
 {
+    if (is_broken) {
+        return LAUNCH_FAILED;
+    }
     return current != NULL ? SUCCESS : INVALID_CONTEXT;
 }
 
@@ -137,6 +142,10 @@ FUNCTION(cuLaunchKernel, const char *kernel, unsigned gx, unsigned gy, unsigned 
     if (kernel == NULL || gy * gz * by * bz != 1 || bx > 1024 || shared_bytes != 0 ||
         stream != NULL || extra != NULL) {
         return INVALID_VALUE;
+    }
+    if (strncmp(kernel, "poison", strlen("poison")) == 0) {
+        is_broken = true;
+        return SUCCESS; /* A launch returns before its kernel runs. */
     }
     uint32_t *words;
     memcpy(&words, arguments[0], sizeof words);
