@@ -1,4 +1,4 @@
-/* The command that writes a node's CDI file. Schedulers, agents and skep-check name it as a fix. */
+/* The command that writes a node's CDI file. Agents and skep-check name it as a fix. */
 #ifndef PROTO_GPU_CDI_H
 #define PROTO_GPU_CDI_H
 

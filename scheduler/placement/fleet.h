@@ -182,7 +182,6 @@ enum fleet_check {
     FLEET_CHECK_GVISOR,
     FLEET_CHECK_IMAGES,
     FLEET_CHECK_WRITABLE_ROOT,
-    FLEET_CHECK_GPU_CDI,
     FLEET_CHECK_ENCRYPTION,
     FLEET_CHECK_DIRECTORY,      /* not offered, or not to the namespace, or not writable */
     FLEET_CHECK_DIRECTORY_DOWN, /* offered, but it does not answer */

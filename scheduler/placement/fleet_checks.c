@@ -40,7 +40,6 @@ static uint32_t failing_facts(const struct ask *a, const struct fleet_node *n)
            bit_if((unable & ABLE_EGRESS) != 0, FLEET_CHECK_NETWORK) |
            bit_if((unable & ABLE_GVISOR) != 0, FLEET_CHECK_GVISOR) |
            bit_if((unable & ABLE_PHI) != 0, FLEET_CHECK_ENCRYPTION) |
-           bit_if((unable & ABLE_CDI) != 0, FLEET_CHECK_GPU_CDI) |
            bit_if((unable & ABLE_IMAGES) != 0, FLEET_CHECK_IMAGES);
 }
 

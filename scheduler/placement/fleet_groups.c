@@ -133,7 +133,6 @@ static struct ask ask_of(struct tags *t, const struct function_spec *spec,
     a.able = (spec->egress_count > 0 && !spec->egress_optional ? ABLE_EGRESS : 0) |
              (isolation_is_gvisor(spec) ? ABLE_GVISOR : 0) |
              (spec_is_sensitive(spec) ? ABLE_PHI : 0) |
-             (is_set(spec->image) && spec->gpu_count > 0 ? ABLE_CDI : 0) |
              (is_set(spec->image) || spec->layers_count > 0 ? ABLE_IMAGES : 0);
     a.spread_nodes = is_set(spec->spread) && strcmp(spec->spread, "node") == 0;
     if (is_set(spec->spread) && !a.spread_nodes) {

@@ -37,8 +37,7 @@ enum {
 #define ABLE_IMAGES (ABLE_EGRESS << 2)
 #define ABLE_SHARES (ABLE_EGRESS << 3)
 #define ABLE_PHI (ABLE_EGRESS << 4)
-#define ABLE_CDI (ABLE_EGRESS << 5)
-#define ABLE_COMMON (ABLE_EGRESS << 6) /* The node is not reserved. */
+#define ABLE_COMMON (ABLE_EGRESS << 5) /* The node is not reserved. */
 
 /* A cache or a directory of a node. The node's set of tags holds the reference. */
 struct node_volume {

@@ -12,7 +12,7 @@ struct fleet_node *fleet_node_add(struct fleet *f, const char *name, void *owner
     n->owner = owner;
     n->normal = true;
     n->reads = UINT32_MAX;
-    n->able = ABLE_IMAGES | ABLE_CDI;
+    n->able = ABLE_IMAGES;
     n->volumes.shared = f->disks_shared;
     DL_APPEND(f->nodes, n);
     return n;
@@ -131,11 +131,10 @@ static void totals_count(struct fleet_totals *t, const struct fleet_node *n, boo
 
 void fleet_node_describe(struct fleet *f, struct fleet_node *n, const struct fleet_facts *facts)
 {
-    const bool no_cdi = facts->gpus != NULL && facts->gpus->gpus_count > 0 && facts->gpus->no_cdi;
     const char *space = facts->reserved_for == NULL ? "" : facts->reserved_for;
     const uint64_t able = (facts->egress ? ABLE_EGRESS : 0) | (facts->gvisor ? ABLE_GVISOR : 0) |
                           (facts->no_images ? 0 : ABLE_IMAGES) | (facts->no_phi ? 0 : ABLE_PHI) |
-                          (no_cdi ? 0 : ABLE_CDI) | (space[0] == '\0' ? ABLE_COMMON : 0);
+                          (space[0] == '\0' ? ABLE_COMMON : 0);
     const uint32_t reads = facts->reads == 0 ? UINT32_MAX : facts->reads;
     const bool normal = facts->mode == NODE_MODE_NORMAL;
     const bool same_labels = labels_match(n, facts);

@@ -90,7 +90,6 @@ static struct machine_size size_of(const struct node *n, struct arena *a, struct
     r.encryption = n->encryption.method;
     r.writable_root = n->writable_root;
     r.gpu->shared = n->gpu.shared;
-    r.gpu->no_cdi = n->gpu.no_cdi;
     for (size_t i = 0; i < n->gpu.gpus_count && size.gpu_count < POOL_GPUS_MAX; i++) {
         const struct gpu_report *g = &n->gpu.gpus[i];
         if (g->mig && g->parent[0] == '\0') {
@@ -137,7 +136,6 @@ static void size_take(struct core *c, struct pool_template *t, const struct mach
                     m.type == MESSAGE_NODE_REGISTER;
     t->offer = t->registered ? m.node_register : registration_of(t->size, &t->arena);
     for (uint32_t k = 0; !t->registered && k < size->gpu_count; k++) {
-        t->offer.gpu->no_cdi = true;
         gpu_add(t->offer.gpu,
                 (struct gpu_report){.model = t->size->gpu_model,
                                     .memory_bytes = size->gpu_memory_bytes},

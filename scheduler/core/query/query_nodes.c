@@ -225,10 +225,6 @@ struct status ask_node(const struct core *c, const struct query *q, struct table
         put(t, "gpu_driver", VALUE_TEXT, n->gpu.driver);
         put(t, "gpu_cuda", VALUE_TEXT, n->gpu.cuda);
         put_bool(t, "gpu_shared", n->gpu.shared);
-        if (n->gpu.no_cdi) {
-            put(t, "gpu_images_why", VALUE_TEXT,
-                "the CDI file is missing or stale; fix: run " GPU_CDI_COMMAND);
-        }
     }
     return status_ok();
 }

@@ -37,7 +37,6 @@ static const struct {
     [FLEET_CHECK_GVISOR] = {"gvisor", 800},
     [FLEET_CHECK_IMAGES] = {"images", 800},
     [FLEET_CHECK_WRITABLE_ROOT] = {"writable_root", 800},
-    [FLEET_CHECK_GPU_CDI] = {"gpu_cdi", 150},
     [FLEET_CHECK_ENCRYPTION] = {"encryption", 800},
     [FLEET_CHECK_DIRECTORY] = {"directory", 500},
     [FLEET_CHECK_DIRECTORY_DOWN] = {"directory_down", 250},
@@ -205,9 +204,7 @@ static void group_row(struct table *t, const char *subject, const struct group *
     if (g->count > named) {
         line_say(&l, " and %u more", g->count - named);
     }
-    line_say(&l, ")%s",
-             has(g->failing, FLEET_CHECK_GPU_CDI) ? "; to write the file, run " GPU_CDI_COMMAND
-                                                  : "");
+    line_say(&l, ")");
     line_row(t, subject, "nodes", &l);
     put(t, "fits", VALUE_TEXT, g->lasting != 0 ? "never" : "not_now");
     put_checks(t, "checks", g->failing | g->lasting);
@@ -289,8 +286,6 @@ static void say_cure(const struct core *c, struct line *l, enum fleet_check k, c
         line_say(l, "wait for the CUDA check of its GPUs");
     } else if (k == FLEET_CHECK_WRITABLE_ROOT) {
         line_say(l, "enable writable roots there (%s)", n->writable_root_why);
-    } else if (k == FLEET_CHECK_GPU_CDI) {
-        line_say(l, "run " GPU_CDI_COMMAND " there");
     } else if (k == FLEET_CHECK_CONFINED) {
         line_say(l, "ask an operator to add it to the setting namespace.%s.nodes",
                  f->space->name.text);

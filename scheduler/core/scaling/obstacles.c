@@ -30,7 +30,6 @@ static const char *const texts[FLEET_CHECKS] = {
     [FLEET_CHECK_GVISOR] = "without gVisor",
     [FLEET_CHECK_IMAGES] = "that cannot mount images",
     [FLEET_CHECK_WRITABLE_ROOT] = "that cannot mount a writable root",
-    [FLEET_CHECK_GPU_CDI] = "without a usable CDI file",
     [FLEET_CHECK_ENCRYPTION] = "without the encryption that data_class phi needs",
     [FLEET_CHECK_DIRECTORY] = "without a directory or shared filesystem that volumes names",
     [FLEET_CHECK_DIRECTORY_DOWN] = "where a directory is unavailable",

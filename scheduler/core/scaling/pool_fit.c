@@ -154,13 +154,10 @@ static void misfit_write(const struct catalog_pool *p, enum fleet_check check,
         (void)snprintf(out, REASON_BYTES_MAX, "pool %s has machines with only %s of %s", p->name,
                        amount, cpu ? "CPU" : "memory");
     } else {
-        (void)snprintf(out, REASON_BYTES_MAX, "pool %s has machines %s%s", p->name,
+        (void)snprintf(out, REASON_BYTES_MAX, "pool %s has machines %s", p->name,
                        check == FLEET_CHECK_GPU    ? "without such GPUs"
                        : check == FLEET_CHECK_DISK ? "with too small a disk"
-                                                   : obstacle_text(check),
-                       check == FLEET_CHECK_GPU_CDI ? "; run " GPU_CDI_COMMAND
-                                                      " at boot, then skep pool resume"
-                                                    : "");
+                                                   : obstacle_text(check));
     }
 }
 

@@ -117,7 +117,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
     [SHAPE_NODE_WHOLE] = {.name = "NodeWhole", .base = SHAPE_NODE,
         TEXTS = "labels? walls? gvisor? gvisor_why? images_why? gpu_state? gpu_why? gpu_driver? "
                 "label_sources? boot? gpu_cuda? encryption_why? plaintext? disk_why? "
-                "directories? gpu_images_why? disk_path? gateways? egress_why? sentry? "
+                "directories? disk_path? gateways? egress_why? sentry? "
                 "shared_volumes? python? writable_root_why?",
         NUMBERS = "load1_milli? psi_cpu_milli? psi_memory_milli? psi_io_milli? disk_free_bytes? "
                   "shared_volumes_bytes? shared_volumes_used_bytes? "

@@ -133,7 +133,6 @@ export function oneNode({ name, needs }) {
           ["Writable root", n.writable_root ? "yes" : n.writable_root_why],
           ["Python", n.python],
           ["GPU driver", n.gpu_driver],
-          ["GPUs in images", n.gpu_images_why],
         ])),
         whyCard(n.name))),
   ];

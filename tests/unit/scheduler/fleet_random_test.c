@@ -193,8 +193,6 @@ static uint32_t failing(const struct node *n, const struct function *f)
         [FLEET_CHECK_NETWORK] = s->egress_count > 0 && !n->facts.egress,
         [FLEET_CHECK_GVISOR] = s->isolation != NULL && !n->facts.gvisor,
         [FLEET_CHECK_IMAGES] = s->image != NULL && n->facts.no_images,
-        [FLEET_CHECK_GPU_CDI] = s->image != NULL && s->gpu_count > 0 &&
-                                n->inventory.gpus_count > 0 && n->inventory.no_cdi,
         [FLEET_CHECK_CPU] = cpu > n->facts.cpu_millis,
         [FLEET_CHECK_MEMORY] = memory > n->facts.memory_bytes,
         [FLEET_CHECK_ANTI_AFFINITY] = clash,
@@ -305,7 +303,6 @@ static void gpus_draw(struct world *w, struct node *n)
                                           .gpus = n->reports,
                                           .gpus_count = some ? 1 + draw(w, DEVICES_MAX) : 0,
                                           .shared = !one_in(w, 4)};
-    n->inventory.no_cdi = one_in(w, 4);
     for (size_t i = 0; i < n->inventory.gpus_count; i++) {
         const size_t model = mixed ? draw(w, MODELS) : usual;
         n->reports[i] =

@@ -669,9 +669,8 @@ static void a_node_gains_images_and_egress_by_a_heartbeat(void **state)
     expect_records(w, "egress=true");
 }
 
-static void an_image_with_a_gpu_waits_for_a_cdi_file(void **state)
+static void an_image_gets_a_gpu_whose_agent_reports_no_cdi(void **state)
 {
-    enum { AGENT_PEERS = 100 };
     struct world *w = *state;
     struct gpu_report gpu = {.uuid = "GPU-1", .model = "H100", .health = GPU_HEALTH_OK};
     struct gpu_inventory all = {
@@ -682,15 +681,6 @@ static void an_image_with_a_gpu_waits_for_a_cdi_file(void **state)
     agent_register(w, 2, &(struct node_register){.gpu = &all, .gpu_count = 1});
     forget_lines(w);
     user_call(w, 1, 1, "p", "", 0);
-    expect(w, "");
-    user_query(w, 7, "why", "p");
-    expect_records(w, "1 node without a usable CDI file (n2)");
-    expect_records(w, "for n2: run " GPU_CDI_COMMAND);
-    all.no_cdi = false;
-    core_receive(
-        w->core, w->now, AGENT_PEERS + 2,
-        &(struct message){.type = MESSAGE_HEARTBEAT, .heartbeat = {.gpu = &all, .gpu_count = 1}});
-    world_tick(w, 100);
     assert_non_null(strstr(w->text, "a2 start i1 p GPU-1"));
     forget_lines(w);
 }
@@ -925,7 +915,7 @@ int main(void)
         LED(a_drain_that_is_taken_back_leaves_the_instance_in_use),
         LED(a_removed_node_is_lost_at_once_and_forgotten_when_it_goes),
         LED(labels_decide_where_a_function_may_run),
-        LED(an_image_with_a_gpu_waits_for_a_cdi_file),
+        LED(an_image_gets_a_gpu_whose_agent_reports_no_cdi),
         LED(functions_with_an_image_go_where_it_can_be_mounted),
         LED(a_node_gets_work_once_it_has_started_a_cell),
         LED(a_node_gains_images_and_egress_by_a_heartbeat),

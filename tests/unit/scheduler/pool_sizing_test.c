@@ -413,25 +413,17 @@ static void a_spare_machine_fetches_one_function_until_it_gets_an_instance(void 
     }
 }
 
-static void machines_without_a_cdi_file_are_tried_once_for_an_image(void **state)
+static void a_pool_grows_for_an_image_with_a_gpu(void **state)
 {
     (void)state;
     static struct gpu_report gpu = {.uuid = "GPU-1", .model = "H100", .health = GPU_HEALTH_OK};
-    static struct gpu_inventory all = {
-        .state = GPU_STATE_OK, .gpus = &gpu, .gpus_count = 1, .no_cdi = true};
+    static struct gpu_inventory all = {.state = GPU_STATE_OK, .gpus = &gpu, .gpus_count = 1};
     image_use();
     provider.world->spec.gpu_count = 1;
     provider.offer.gpu = &all;
     pool_create("gpu", "10");
     pool_set("gpu", "gpus", "1");
     const struct load *model = add((struct load){.name = "model", .cpu = 100, .min = 1});
-    run(SETTLED_MS);
-    expect_steady("gpu", 0);
-    assert_int_equal(provider.added, 1);
-    ask("why", "model");
-    expect_records(provider.world, "without a usable CDI file; run " GPU_CDI_COMMAND);
-    all.no_cdi = false;
-    pool_set("gpu", "max", "10");
     expect_steady("gpu", 1);
     assert_int_equal(model->starts, 1);
 }
@@ -641,7 +633,7 @@ int main(void)
         TEST(a_spare_machine_fetches_the_function_that_the_pool_grew_for),
         TEST(a_pool_that_grew_for_no_function_prepares_for_its_last_start),
         TEST(a_spare_machine_fetches_one_function_until_it_gets_an_instance),
-        TEST(machines_without_a_cdi_file_are_tried_once_for_an_image),
+        TEST(a_pool_grows_for_an_image_with_a_gpu),
         TEST(gpus_that_fail_on_each_machine_do_not_fill_the_pool),
         TEST(cells_that_fail_on_each_machine_do_not_fill_the_pool),
         TEST(a_node_whose_cells_fail_is_no_capacity),

@@ -44,7 +44,7 @@ static void machine_draw(void)
     }
     gpu = (struct gpu_inventory){.state = GPU_STATE_OK, .gpus = gpus, .gpus_count = draw(3)};
     gpu.shared = !rarely();
-    gpu.no_cdi = rarely();
+    gpu.no_cdi = rarely(); /* as from an agent of 0.3.0 */
     spaces[0].text = rarely() ? "other" : "*";
     directory = (struct directory_report){
         .name = rarely() ? "other" : "data", .namespaces = spaces, .namespaces_count = 1};
