@@ -45,6 +45,8 @@ static void check_instance(const struct instance *i)
     uint64_t due_us = instance_watch_due_us(i);
     CHECK_IMPLIES(due_us != UINT64_MAX, i->watch.next != NULL && i->watch.deadline_us <= due_us);
     CHECK_IMPLIES(i->shelf == SHELF_KEPT, function_surplus(i->function) == 0);
+    CHECK_IMPLIES(i->gpu_health == GPU_HEALTH_FAILED, i->leaving.ordered == LEAVE_GPU_FAILED);
+    CHECK_IMPLIES(i->leaving.ordered == LEAVE_GPU_FAILED, !instance_usable(i));
     CHECK(i->counted_leaving == (instance_is_leaving(i) && i->counted == INSTANCE_READY));
 }
 
@@ -96,6 +98,7 @@ static void check_function(const struct function_state *f)
         draining += i->node->drain.on;
         outdated += i->rotation.outdated;
         outdated += i->misplaced_us != 0;
+        outdated += i->gpu_health == GPU_HEALTH_DEGRADED;
         outdated += i->leaving.replaced;
     }
     for (const struct revision_state *s = f->sides; s != NULL; s = s->next) {

@@ -20,10 +20,11 @@ struct session_places {
 };
 
 /* A node that is only disconnected may return. An instance that has closed must get no further
- * input if it may not have that input, or if it keeps failing. */
+ * input if it may not have that input, if it keeps failing, or if its GPU has failed. */
 bool affinity_serves(struct core_time now, const struct instance *i)
 {
-    if (i->leaving.ordered == LEAVE_UNHEALTHY || release_group_ends_sessions(now, i)) {
+    if (i->leaving.ordered == LEAVE_UNHEALTHY || i->leaving.ordered == LEAVE_GPU_FAILED ||
+        release_group_ends_sessions(now, i)) {
         return false;
     }
     return instance_usable(i) ||

@@ -171,6 +171,17 @@ static void late_result(struct core *c, struct core_time now, const struct resul
     }
 }
 
+static const char *forced_message(const struct instance *i)
+{
+    if (i->spent) {
+        return "the sandbox was ended; the call may have been done";
+    }
+    if (i->leaving.ordered == LEAVE_GPU_FAILED) {
+        return "the GPU of its instance has failed; the call may have been done";
+    }
+    return "the drain deadline of its node passed; the call may have been done";
+}
+
 /* A call whose instance was ended by force may have been done. Of durable attempts the agent says
  * so itself. */
 static struct result as_forced(const struct result *r, const struct instance *i)
@@ -178,9 +189,7 @@ static struct result as_forced(const struct result *r, const struct instance *i)
     struct result lost = *r;
     if (i->forced && !r->durable && r->code == STATUS_CRASHED) {
         lost.code = STATUS_UNKNOWN;
-        lost.message = i->spent
-                           ? "the sandbox was ended; the call may have been done"
-                           : "the drain deadline of its node passed; the call may have been done";
+        lost.message = forced_message(i);
     }
     return lost;
 }

@@ -115,7 +115,8 @@ struct function_state {
     struct instance *instances;
     uint32_t instances_count;
     uint32_t draining; /* instances on draining nodes */
-    uint32_t outdated; /* instances with an old secret, misplaced ones, and leaving.replaced */
+    /* instances with an old secret or a degraded GPU, misplaced ones, and leaving.replaced */
+    uint32_t outdated;
     struct function_share share;
     struct instance *free;
     struct instance *canary_free;             /* the canary's instances are not in `free` */

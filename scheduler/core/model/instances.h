@@ -60,9 +60,10 @@ struct instance {
     bool spent;     /* it has got a hold, or may have, and never gets another */
     bool confirmed; /* its agent has accepted the hold, so the owner may learn of the instance */
     bool batches;
-    bool packed;                 /* it gets calls as if it had one slot: balance.h */
-    bool candidate, needed;      /* balance.c */
-    bool forced;                 /* ended before its work was: by a drain or a preemption */
+    bool packed;            /* it gets calls as if it had one slot: balance.h */
+    bool candidate, needed; /* balance.c */
+    /* ended before its work was: by a drain, a preemption or a failed GPU */
+    bool forced;
     bool cpu_released;           /* it is idle or waits, and reserves no CPU: idle_cpu.h */
     uint64_t lent_us, unlent_us; /* when it last lent its CPU, and took it back; 0: never */
     bool cpu_lent;               /* it has released its CPU because it waits */
@@ -114,6 +115,8 @@ struct instance {
     uint32_t cpu_millis;
     uint64_t memory_bytes;
     uint32_t gpus, gpu_millis;         /* devices that it has; what it holds of them together */
+    enum gpu_health gpu_health;        /* of the worst of those: nodes/gpu_health.h */
+    uint64_t gpu_failed_us;            /* when that last became GPU_HEALTH_FAILED */
     struct function_state *paused_for; /* whose claim keeps it from new work; NULL: none */
     struct instance *paused_prev, *paused_next;
     struct instance *prev, *next;           /* of the function, oldest first */

@@ -56,6 +56,16 @@ void node_gpus_doubt(struct core *c, struct core_time now, const struct instance
     node_describe(c, n);
 }
 
+/* An agent also says NONE if it cannot load the driver's library, as during an upgrade. It then
+ * names no version, and its instances may still compute. */
+bool node_gpus_are_listed(const struct node *n)
+{
+    if (n->gpu.state == GPU_STATE_NONE) {
+        return n->gpu.driver != NULL && n->gpu.driver[0] != '\0';
+    }
+    return n->gpu.state == GPU_STATE_OK || n->gpu.state == GPU_STATE_SIMULATED;
+}
+
 bool node_gpus_are_unhealthy(const struct node *n)
 {
     bool found = n->gpu.state == GPU_STATE_FAILING;

@@ -11,6 +11,8 @@ void node_gpus_forget(struct core *c, struct node *n);
  * before the agent has reported them clean. */
 void node_gpus_doubt(struct core *c, struct core_time now, const struct instance *i);
 
+/* Whether a working driver has listed the node's devices, so that any other device has gone. */
+bool node_gpus_are_listed(const struct node *n);
 /* Whether the node's driver fails, or any of its devices is not healthy. */
 bool node_gpus_are_unhealthy(const struct node *n);
 /* Whether any device waits for the result of its CUDA check. */

@@ -16,6 +16,7 @@
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/usage_levels.h"
 #include "scheduler/core/nodes/conflicts.h"
+#include "scheduler/core/nodes/gpu_health.h"
 #include "scheduler/core/nodes/isolation.h"
 #include "scheduler/core/nodes/lead_messages.h"
 #include "scheduler/core/nodes/node_architecture.h"
@@ -376,6 +377,7 @@ void nodes_register(struct core *c, struct core_time now, uint64_t peer, const s
     isolation_registered(c, now, n, m->node_register.probe);
     node_look_at(c, n, 0); /* It may be overbooked. */
     state_changed(c, n);
+    gpu_health_follow(c, now, n);
     decisions_add(c, now, n->name, "%s with %zu instances",
                   restarted ? "registered" : "registered again", m->node_register.instances_count);
     send_reply(c, peer, m->request, STATUS_OK, "");
@@ -468,6 +470,7 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
     }
     if (m->heartbeat.gpu_count > 0) {
         node_gpus_keep(c, now, n, &m->heartbeat.gpu[0]);
+        gpu_health_follow(c, now, n);
     }
     if (m->heartbeat.snapshots_count > 0) {
         node_snapshots_keep(c, n, &m->heartbeat.snapshots[0]);

@@ -61,6 +61,16 @@ void put_digest_or_none(struct table *t, const char *key, const struct digest *d
     }
 }
 
+/* The notice of a hold's end comes first. */
+static void put_gpu_notice(const struct core *c, struct table *t, const struct instance *i)
+{
+    const enum leave_reason reason = leaving_reason(i);
+    const bool leaves_gpu = reason == LEAVE_GPU_FAILED || reason == LEAVE_GPU_DEGRADED;
+    if (leaves_gpu && hold_ending_of(c, i).reason[0] == '\0') {
+        put(t, "notice", VALUE_TEXT, leaving_reason_text(c, i));
+    }
+}
+
 struct status ask_instances(const struct core *c, const struct query *q, struct table *t,
                             struct errmsg *msg)
 {
@@ -84,6 +94,7 @@ struct status ask_instances(const struct core *c, const struct query *q, struct 
         } else if (i->connections_max > 0) {
             put_number(t, "connections", i->connections);
         }
+        put_gpu_notice(c, t, i);
         put_number(t, "startup_us", i->startup_us);
         put_number(t, "memory_bytes", i->usage.memory_bytes);
         put_number(t, "memory_peak_bytes", i->usage.memory_peak_bytes);

@@ -17,6 +17,7 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/start_phases.h"
+#include "scheduler/core/nodes/gpu_health.h"
 #include "scheduler/core/query/capacity_texts.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/core/scaling/demand.h"
@@ -546,6 +547,7 @@ struct status ask_why(const struct core *c, const struct query *q, struct table 
         why_invocation(c, q->name, t);
         why_family(c, q->name, t);
         why_instance(c, q->name, t);
+        why_of_instance(c, q->name, t, gpu_health_explain);
         why_of_instance(c, q->name, t, instance_listeners_explain);
         why_of_instance(c, q->name, t, instance_size_explain);
         why_of_instance(c, q->name, t, instance_gpu_part_explain);

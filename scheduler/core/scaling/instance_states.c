@@ -126,6 +126,7 @@ void instance_remove(struct core *c, struct instance *i)
     f->draining -= n->drain.on;
     f->outdated -= i->rotation.outdated;
     f->outdated -= i->misplaced_us != 0;
+    f->outdated -= i->gpu_health == GPU_HEALTH_DEGRADED;
     f->outdated -= i->leaving.replaced;
     n->instances_count--;
     drain_changed(n);

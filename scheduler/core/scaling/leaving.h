@@ -5,8 +5,9 @@
  *             -> past its deadline: its streams and WebSockets are ended
  *
  * The deadline is the function's timeout after the closing. If a replacement or a higher priority
- * waits for the capacity, it is stream_grace after that wait began. Plain calls always run to their
- * end. rollout.c decides when a replacement has taken over. An instance that a claim has paused, or
+ * waits for the capacity, it is stream_grace after that wait began. Plain calls run to their end,
+ * except on a GPU that stays failed: there all work is ended stream_grace after the failure.
+ * rollout.c decides when a replacement has taken over. An instance that a claim has paused, or
  * that its agent stops, is closed in the same way, but may open again. */
 #ifndef SCHEDULER_CORE_SCALING_LEAVING_H
 #define SCHEDULER_CORE_SCALING_LEAVING_H
@@ -15,17 +16,19 @@
 
 enum leave_reason {
     LEAVE_NONE,
-    /* These are ordered, by leaving_order. */
+    /* These are ordered, by leaving_order or leaving_force. */
     LEAVE_QUOTA,
     LEAVE_MAX,
     LEAVE_CPU,
     LEAVE_UNHEALTHY,
+    LEAVE_GPU_FAILED,
     /* These follow from the state of the function or the node. */
     LEAVE_RESTART,
     LEAVE_REVISION,
     LEAVE_SECRET,
     LEAVE_LABEL,
     LEAVE_DRAIN,
+    LEAVE_GPU_DEGRADED,
 };
 
 /* All zeros: nothing has been decided. */
@@ -49,7 +52,9 @@ const char *leaving_reason_text(const struct core *c, const struct instance *i);
 
 /* Makes a staying instance leave. replaced: it serves until its replacement is ready. */
 void leaving_order(struct core *c, struct instance *i, enum leave_reason reason, bool replaced);
-/* Takes that order back, unless the instance has closed. */
+/* Closes any instance for good. The reason replaces an earlier order. */
+void leaving_force(struct core *c, struct instance *i, enum leave_reason reason);
+/* Takes the order of leaving_order back, unless the instance has closed. */
 void leaving_revoke(struct core *c, struct instance *i);
 /* An instance that only the quota has closed; NULL: there is none. leaving_reopen makes it stay. */
 struct instance *leaving_closed_for_quota(const struct function_state *f);
@@ -63,6 +68,8 @@ void leaving_want(struct core_time now, struct instance *i);
 uint64_t leaving_deadline_us(struct core_time now, const struct instance *i);
 /* Closes an instance whose replacement cannot come. Returns whether its streams must end now. */
 bool leaving_look(struct core *c, struct core_time now, struct instance *i);
+/* Kills an instance whose work has outlasted its time on a failed GPU. */
+void leaving_enforce(struct core *c, struct core_time now, struct instance *i);
 /* Says what keeps the instance, and for how long. False: it neither leaves nor is closed. */
 bool leaving_explain(const struct core *c, struct core_time now, const struct instance *i,
                      char out[REASON_BYTES_MAX]);

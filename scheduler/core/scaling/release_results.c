@@ -110,13 +110,15 @@ static void failure_note(const struct core *c, struct core_time now, const struc
                            code == STATUS_OK ? what : status_name(code), quotes ? message : "");
 }
 
-/* What a superseded canary still runs says nothing about the old revision. */
+/* What a superseded canary still runs says nothing about the old revision, and what runs on
+ * a failed GPU says nothing about any. */
 static bool is_compared(const struct attempt *a)
 {
     const struct function_state *f = a->function;
     return release_group_splits(f->release_group) && a->release.by != SIDE_BY_CALLER &&
            !release_group_is_newcomer(f) && !release_group_is_bystander(f) &&
            a->sent_us >= f->release_group->anew_us &&
+           a->instance->gpu_health != GPU_HEALTH_FAILED &&
            (instance_is_live(a->instance) ||
             digest_compare(&a->instance->side->id, &f->handover.revision) == 0);
 }

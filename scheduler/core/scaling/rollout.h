@@ -12,6 +12,7 @@ struct handover {
     uint32_t old;       /* its instances that could serve */
     uint32_t leaving;   /* those of the current revision on draining nodes, or outdated */
     uint32_t restarted; /* of those, how many are replaced even if idle */
+    uint32_t degraded;  /* of the leaving ones, how many leave only for a degraded GPU */
     uint32_t warm;      /* how many instances an explicit `idle` keeps across a pool's drain */
     uint32_t ready;     /* those of the current revision elsewhere */
     uint32_t busy;      /* of the current revision: work there now, or a moment ago */

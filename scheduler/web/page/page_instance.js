@@ -16,7 +16,7 @@ export function instanceTable(instances, where) {
   return [parts.table("Instances", [
     { title: "Instance", cell: (i) => [parts.instanceLink(i.instance), i.sandbox && h("small", " sandbox")] },
     where,
-    { title: "State", cell: (i) => parts.badge(TONES[i.state] ?? "idle", i.state) },
+    { title: "State", cell: (i) => [parts.badge(TONES[i.state] ?? "idle", i.state), i.notice && h("small", ` ${i.notice}`)] },
     { title: "Revision", class: "wide", cell: (i) => [parts.revision(i.revision), i.canary && [" ", h("small", "canary")]] },
     { title: "Busy", class: "number", cell: (i) => [i.running, h("small", `/${i.concurrency}`)] },
     { title: "Memory", class: "number wide", cell: (i) => format.bytes(i.memory_bytes) },

@@ -7,7 +7,7 @@ import signal
 import unittest
 
 from cluster import wait_for
-from gpus import GpuCase
+from gpus import FakeDriver, GpuCase, gpu_uuid
 
 SIMULATE = "gpu: {simulate: [{model: H100, memory: 80Gi, count: 2}, {model: T4, memory: 16Gi}]}\n"
 FAKE = os.environ["SKEP_FAKE_NVML"]
@@ -155,6 +155,25 @@ class Gpu(TwoNodes):
         self.assertEqual((row["state"], row["gpus"][0]["health"]), ("ready", "unknown"))
         self.says(SAYS)
         self.showing("n2", lambda r: r["gpu_state"] == "ok", "the driver answers again")
+
+    def test_an_instance_moves_off_a_gpu_that_has_failed(self):
+        cluster = self.cluster
+        driver = FakeDriver(os.path.join(cluster.folder, "driver"), count=2)
+        cluster.environ.update(driver.environ)
+        self.configure("n2", driver.config)
+        self.showing("n2", lambda r: r["gpu_count"] == 2, "the driver's GPUs")
+        cluster.deploy_python("moves", HANDLER, resources="{gpu: {count: 1}, cpu: 100m, memory: 64Mi}", scaling="{min: 1, max: 1}")
+        self.addCleanup(self.undeploy, "moves")
+        (first,) = self.ready("moves", 1)
+        uuids = [gpu_uuid(0), gpu_uuid(1)]
+        lost = uuids.index(json.loads(cluster.call("moves"))["env"]["SKEP_GPUS"])
+
+        driver.report(f"{lost}.xid=79", f"{lost}.xid_number=1")
+        wait_for(lambda: self.gpus("n2")[uuids[lost]]["health"] == "failed", "the leader knows of the failure")
+        self.assertEqual(json.loads(cluster.call("moves"))["env"]["SKEP_GPUS"], uuids[1 - lost])
+        wait_for(lambda: first["instance"] not in [i["instance"] for i in cluster.ps("moves")], "the first instance has stopped")
+        decisions = "\n".join(row["decision"] for row in cluster.rows("why", "moves"))
+        self.assertIn(f"holds GPU {uuids[lost]}, which is failed: Xid 79", decisions)
 
     def nodes_of(self, name, wanted, count, placement="{}", gpu=""):
         """Deploys a function that wants so many instances and prints its variables; the nodes of the `count` that find a place."""

@@ -16,7 +16,7 @@ skep_library(scheduler_world
 foreach(test admin_test agent_versions_test applications_test architecture_test calls_test claims_test clock_test drain_test durable_leaders_test durable_test exercises_test gate_private_test gate_test gpus_test handover_test rollout_test rounds_test routed_calls_test hold_test idle_cpu_test instances_test isolation_test nested_test nodes_test refusals_test rights_test deployers_test outages_test access_reach_test preemption_test schedules_test scrapes_test silence_test single_points_test snapshots_test starts_test streams_test traces_test trial_starts_test upgrade_test waves_test why_test)
   skep_test(scheduler_${test} SOURCES ${test}.c LINK scheduler_world)
 endforeach()
-foreach(test leaving_test restore_health_test server_health_test servers_test)
+foreach(test gpu_health_test leaving_test restore_health_test server_health_test servers_test)
   skep_test(scheduler_${test} SOURCES ${test}.c server_kit.c LINK scheduler_world)
 endforeach()
 foreach(test capacity_rules_test tree_capacity_test tree_minimums_test tree_preemption_test tree_priorities_test tree_releases_test tree_timeouts_test)
