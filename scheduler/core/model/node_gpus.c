@@ -25,6 +25,15 @@ void node_gpus_forget(struct core *c, struct node *n)
     node_describe(c, n);
 }
 
+static uint32_t cards_count(const struct node *n)
+{
+    uint32_t count = 0;
+    for (size_t k = 0; k < n->gpu.gpus_count; k++) {
+        count += n->gpu.gpus[k].parent[0] == '\0';
+    }
+    return count;
+}
+
 void node_gpus_keep(struct core *c, struct core_time now, struct node *n,
                     const struct gpu_inventory *gpu)
 {
@@ -36,6 +45,9 @@ void node_gpus_keep(struct core *c, struct core_time now, struct node *n,
         n->gpu_unchecked = n->gpu_unchecked || (dirty != NULL && dirty[0] != '\0');
     }
     n->gpu_unchecked = n->gpu_unchecked || node_gpus_await_check(n);
+    if (cards_count(n) > n->cards_max) {
+        n->cards_max = cards_count(n);
+    }
     node_describe(c, n);
 }
 
@@ -73,6 +85,11 @@ bool node_gpus_are_unhealthy(const struct node *n)
         found = found || n->gpu.gpus[i].health != GPU_HEALTH_OK;
     }
     return found;
+}
+
+bool node_gpus_are_missing(const struct node *n)
+{
+    return n->gpu_said && cards_count(n) < n->cards_max;
 }
 
 bool node_gpus_await_check(const struct node *n)

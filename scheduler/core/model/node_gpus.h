@@ -15,6 +15,8 @@ void node_gpus_doubt(struct core *c, struct core_time now, const struct instance
 bool node_gpus_are_listed(const struct node *n);
 /* Whether the node's driver fails, or any of its devices is not healthy. */
 bool node_gpus_are_unhealthy(const struct node *n);
+/* Whether the node reports fewer physical GPUs than it has reported to this scheduler before. */
+bool node_gpus_are_missing(const struct node *n);
 /* Whether any device waits for the result of its CUDA check. */
 bool node_gpus_await_check(const struct node *n);
 

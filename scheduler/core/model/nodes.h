@@ -90,6 +90,7 @@ struct node {
     struct arena gpu_arena;
     struct gpu_inventory gpu; /* the last one; what it points to is in gpu_arena */
     bool gpu_said;            /* the agent has reported GPUs; false while the node is lost */
+    uint32_t cards_max;       /* the most physical GPUs that its agents have reported */
     struct arena snapshots_arena;
     struct snapshot_inventory snapshots; /* the last one; what it points to is in the arena */
     /* the agent has reported snapshots; false while the node is lost */

@@ -10,7 +10,8 @@
 #include <stdio.h>
 
 enum {
-    FAULTY_GPU_S = 10 * 60, /* An operator or the driver may reset the GPU sooner. */
+    FAULTY_GPU_S = 10 * 60,   /* An operator or the driver may reset the GPU sooner. */
+    FAULTY_DOUBLINGS_MAX = 3, /* of that time, while each new machine is faulty too */
     BRAKE_PARTS = 5,
     JOIN_BACKOFF_MS = 60 * 1000,
     JOIN_BACKOFF_SICK_MS = 30 * 60 * 1000,
@@ -46,18 +47,62 @@ bool machine_serves(const struct core *c, const struct catalog_machine *m)
            machine_lost_us(c, m) == 0;
 }
 
+static bool has_gpu_that_is(const struct node *n, enum gpu_health health)
+{
+    for (size_t i = 0; i < n->gpu.gpus_count; i++) {
+        if (n->gpu.gpus[i].health == health) {
+            return true;
+        }
+    }
+    return false;
+}
+
+const char *machine_fault(const struct core *c, const struct catalog_machine *m)
+{
+    const struct node *n = node_find(c, m->name);
+    if (n == NULL || !n->gpu_said) {
+        return NULL;
+    }
+    if (n->no_cells[0] != '\0') {
+        return "no cell starts";
+    }
+    if (n->gpu.state == GPU_STATE_FAILING || n->gpu.state == GPU_STATE_SILENT) {
+        return "its GPU driver does not work";
+    }
+    if (has_gpu_that_is(n, GPU_HEALTH_FAILED)) {
+        return "a GPU has failed";
+    }
+    if (n->gpu.state != GPU_STATE_STARTING && node_gpus_are_missing(n)) {
+        return "a GPU has disappeared";
+    }
+    return has_gpu_that_is(n, GPU_HEALTH_DEGRADED) ? "a GPU is degraded" : NULL;
+}
+
 bool machine_is_faulty(const struct core *c, const struct catalog_machine *m)
 {
     const struct node *n = node_find(c, m->name);
     if (n == NULL || !n->gpu_said) {
         return false;
     }
-    bool failed = n->no_cells[0] != '\0' || n->gpu.state == GPU_STATE_STARTING ||
-                  n->gpu.state == GPU_STATE_FAILING || n->gpu.state == GPU_STATE_SILENT;
-    for (size_t i = 0; i < n->gpu.gpus_count; i++) {
-        failed = failed || n->gpu.gpus[i].health == GPU_HEALTH_FAILED;
+    return machine_fault(c, m) != NULL || n->gpu.state == GPU_STATE_STARTING ||
+           node_gpus_await_check(n);
+}
+
+bool machine_is_sound(const struct core *c, const struct catalog_machine *m)
+{
+    const struct machine_watch *w = machine_watch_find(pool_watch_find(c, m->pool->name), m->name);
+    return w != NULL && w->sound;
+}
+
+uint64_t machine_fault_due_us(const struct core *c, const struct catalog_machine *m)
+{
+    const struct machine_watch *w = machine_watch_find(pool_watch_find(c, m->pool->name), m->name);
+    if (w == NULL || w->faulty_us == 0) {
+        return UINT64_MAX;
     }
-    return failed || node_gpus_await_check(n);
+    const uint32_t doublings =
+        w->bad_before < FAULTY_DOUBLINGS_MAX ? w->bad_before : FAULTY_DOUBLINGS_MAX;
+    return w->faulty_us + (SECONDS_US(FAULTY_GPU_S) << doublings);
 }
 
 bool machine_is_proven(const struct core *c, const struct catalog_machine *m)
@@ -106,12 +151,11 @@ const char *machine_outdated(const struct core *c, const struct catalog_machine 
         core_wall_ms(c, now) - m->joined_ms >= p->spec.max_age_ms) {
         return "it has reached max_age";
     }
-    const struct machine_watch *w = machine_watch_find(pool_watch_find(c, p->name), m->name);
-    if (w == NULL || w->faulty_us == 0 || now.mono_us < w->faulty_us + SECONDS_US(FAULTY_GPU_S)) {
+    if (now.mono_us < machine_fault_due_us(c, m)) {
         return NULL;
     }
-    const struct node *n = node_find(c, m->name);
-    return n != NULL && n->no_cells[0] != '\0' ? "no cell starts" : "a GPU has failed";
+    const char *fault = machine_fault(c, m);
+    return fault != NULL ? fault : "its GPUs have not passed their check";
 }
 
 const char *machine_condition(const struct core *c, const struct catalog_machine *m)

@@ -9,6 +9,8 @@ struct pool_watch;
 
 enum { POOL_FAILURES_SICK = 3 }; /* From so many on, one machine is tried every half hour. */
 
+enum { MACHINE_SOUND_S = 10 * 60 };
+
 /* serving, booting, leaving, lost, held and removing add up to all. */
 struct pool_counts {
     uint32_t serving;
@@ -29,8 +31,14 @@ struct pool_counts pool_count(const struct core *c, const struct catalog_pool *p
 bool machine_serves(const struct core *c, const struct catalog_machine *m);
 /* For how long the node of a JOINED or LEAVING machine has been silent; 0: it is not lost. */
 uint64_t machine_lost_us(const struct core *c, const struct catalog_machine *m);
-/* Its node has not started a cell, or has a GPU that has failed or is not checked yet. */
+/* What does not work on its node: cells, the driver or a GPU. NULL: nothing is known not to. */
+const char *machine_fault(const struct core *c, const struct catalog_machine *m);
+/* It has such a fault, or its GPUs are not checked yet. */
 bool machine_is_faulty(const struct core *c, const struct catalog_machine *m);
+/* It has worked for so long that a fault is not that of its image. */
+bool machine_is_sound(const struct core *c, const struct catalog_machine *m);
+/* When its fault makes it outdated; UINT64_MAX: it has none. */
+uint64_t machine_fault_due_us(const struct core *c, const struct catalog_machine *m);
 /* It is not faulty, and its node has finished its checks. */
 bool machine_is_proven(const struct core *c, const struct catalog_machine *m);
 /* The last list shows several running machines of its name. A `remove` ends all of them. */

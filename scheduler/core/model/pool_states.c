@@ -80,8 +80,10 @@ void pool_watch_retry(struct pool_watch *w)
 {
     w->add_fault = (struct provider_fault){.count = 0};
     w->list_fault.until_us = 0;
+    w->bad_in_a_row = 0;
     for (struct machine_watch *m = w->machines; m != NULL; m = m->hh.next) {
         m->removal.until_us = 0;
+        m->bad_before = 0;
     }
 }
 

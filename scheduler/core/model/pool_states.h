@@ -52,10 +52,14 @@ struct machine_watch {
     uint64_t doubt_until_us;    /* until then an unanswered `add` may create the machine */
     uint64_t unlisted_until_us; /* until then a list may lack the new machine */
     uint32_t listed, alive;     /* by the last list: machines of the name; and those not stopped */
-    uint64_t absent_us; /* when the first of the lists in a row without it alive was ordered */
-    uint64_t faulty_us; /* since when its node has a failed GPU; 0: it has none */
-    uint64_t paused_us; /* how long the leader was paused since it watches the machine */
-    bool replaces;      /* an outdated machine leaves once this one serves */
+    uint64_t absent_us;  /* when the first of the lists in a row without it alive was ordered */
+    uint64_t faulty_us;  /* since when it is faulty; 0: it is not */
+    uint64_t worked_us;  /* when this leader first saw it without a fault; 0: never */
+    bool sound;          /* it was without a fault long after that, so its image works */
+    bool counted_bad;    /* in pool_watch.bad_in_a_row */
+    uint32_t bad_before; /* pool_watch.bad_in_a_row when its fault began */
+    uint64_t paused_us;  /* how long the leader was paused since it watches the machine */
+    bool replaces;       /* an outdated machine leaves once this one serves */
     UT_hash_handle hh;
 };
 
@@ -92,6 +96,8 @@ struct pool_watch {
     struct provider_fault add_fault, list_fault;
     struct pool_template template;
     char stalled[REASON_BYTES_MAX]; /* why no outdated machine can be replaced; may be empty */
+    /* How often in a row a new machine has stayed faulty. Machines of the same time count once. */
+    uint32_t bad_in_a_row;
     struct pool_totals totals;
     struct machine_watch *machines;
     UT_hash_handle hh;
@@ -113,7 +119,7 @@ struct pool_watch *pool_watch_get(struct core *c, struct core_time now,
 struct machine_watch *machine_watch_get(struct pool_watch *w, const char *name);
 void machine_watch_free(struct pool_watch *w, struct machine_watch *m);
 void pool_watch_free(struct core *c, struct pool_watch *w);
-/* Ends every back-off after provider errors. */
+/* Ends every back-off after provider errors and faulty machines. */
 void pool_watch_retry(struct pool_watch *w);
 bool pool_has_runner(const struct pool_watch *w, struct core_time now);
 void pool_states_clear(struct core *c);

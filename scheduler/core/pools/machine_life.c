@@ -169,13 +169,44 @@ static void step_external(struct pool_look *k, const struct catalog_machine *m)
     }
 }
 
-static void gpus_watch(const struct pool_look *k, const struct catalog_machine *m,
+static void working_note(const struct pool_look *k, struct machine_watch *w)
+{
+    w->faulty_us = 0;
+    if (w->worked_us == 0) {
+        w->worked_us = k->now.mono_us;
+    }
+    if (!w->sound && k->now.mono_us >= w->worked_us + SECONDS_US(MACHINE_SOUND_S)) {
+        w->sound = true;
+        k->watch->bad_in_a_row = 0;
+    }
+}
+
+/* A new machine that is as faulty as those before it suggests a broken image, so each waits longer
+ * for its successor. */
+static void fault_note(const struct pool_look *k, const struct catalog_machine *m,
                        struct machine_watch *w)
 {
+    if (w->faulty_us == 0) {
+        w->faulty_us = k->now.mono_us;
+        w->bad_before = w->sound ? 0 : k->watch->bad_in_a_row;
+    }
+    if (!w->sound && !w->counted_bad && k->now.mono_us >= machine_fault_due_us(k->core, m)) {
+        w->counted_bad = true;
+        k->watch->bad_in_a_row += w->bad_before == k->watch->bad_in_a_row;
+    }
+}
+
+static void faults_watch(const struct pool_look *k, const struct catalog_machine *m,
+                         struct machine_watch *w)
+{
     const struct node *n = node_find(k->core, m->name);
-    if (n != NULL && n->gpu_said) {
-        const uint64_t since_us = w->faulty_us != 0 ? w->faulty_us : k->now.mono_us;
-        w->faulty_us = machine_is_faulty(k->core, m) ? since_us : 0;
+    if (n == NULL || !n->gpu_said) {
+        return;
+    }
+    if (machine_is_faulty(k->core, m)) {
+        fault_note(k, m, w);
+    } else {
+        working_note(k, w);
     }
 }
 
@@ -218,7 +249,7 @@ void machine_life_look(struct pool_look *k)
             step_external(k, m);
         } else {
             struct machine_watch *w = machine_watch_get(k->watch, m->name);
-            gpus_watch(k, m, w);
+            faults_watch(k, m, w);
             steps[m->state](k, m, w);
         }
     }

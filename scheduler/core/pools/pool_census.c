@@ -5,6 +5,7 @@
 #include "scheduler/core/invocations/durable.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/node_gpus.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/pool_machines.h"
 #include "scheduler/core/model/pool_states.h"
@@ -404,28 +405,37 @@ static uint32_t place_in_list(const struct pool_list *l, const struct catalog_po
     return k < l->count ? k : PLAN_NO_POOL;
 }
 
+/* Placement gives out no degraded GPU either. */
 static bool all_gpus_fail(const struct node *n)
 {
-    bool all = n->gpu.gpus_count > 0 || n->gpu.state == GPU_STATE_FAILING;
-    for (size_t i = 0; i < n->gpu.gpus_count; i++) {
-        all = all && (n->gpu.gpus[i].mig || n->gpu.gpus[i].health == GPU_HEALTH_FAILED);
-    }
-    return all;
+    const bool has_gpus =
+        n->gpu.gpus_count > 0 || n->gpu.state == GPU_STATE_FAILING || node_gpus_are_missing(n);
+    return has_gpus && fleet_node_gpus(n->placed) == 0;
 }
 
-/* A machine whose node has not said what it has counts as booting. So does a machine whose cells or
- * GPUs all fail, until it is replaced: a broken machine image would otherwise fill the pool. */
+/* A machine whose node has not said what it has counts as booting. So does a new machine whose GPUs
+ * all fail, until it is replaced: a broken machine image would otherwise fill the pool. A machine
+ * that has worked counts with its healthy GPUs, so that its work gets another machine at once. */
+static bool gpus_are_awaited(const struct core *c, const struct catalog_machine *m,
+                             const struct node *n)
+{
+    if (pool_size(m->pool)->gpu_count == 0) {
+        return false;
+    }
+    return !n->gpu_said || n->gpu.state == GPU_STATE_SILENT || n->gpu.state == GPU_STATE_STARTING ||
+           (all_gpus_fail(n) && !machine_is_sound(c, m));
+}
+
+/* A machine whose cells fail counts as booting too. */
 static void node_count(struct pool_census *s, const struct node *n)
 {
     const struct catalog_machine *m = catalog_machine_find(&s->core->catalog, n->name);
     const uint32_t pool = m == NULL ? PLAN_NO_POOL : place_in_list(&s->list, m->pool);
-    const bool gpus_unknown = !n->gpu_said || n->gpu.state == GPU_STATE_SILENT ||
-                              n->gpu.state == GPU_STATE_STARTING || all_gpus_fail(n);
     if (n->cpu_millis == 0 || n->silent || n->lost || node_cells_fail(n) || n->disk.full ||
         n->mode != NODE_MODE_NORMAL ||
         (pool != PLAN_NO_POOL &&
          (!machine_serves(s->core, m) || (node_probes_gvisor(n) && n->instances == NULL) ||
-          (pool_size(m->pool)->gpu_count > 0 && gpus_unknown)))) {
+          gpus_are_awaited(s->core, m, n)))) {
         return;
     }
     plan_node_offer(&s->plan, node_of(s, n), pool);

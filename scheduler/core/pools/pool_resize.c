@@ -76,9 +76,26 @@ static void grow(struct pool_look *k, uint32_t missing)
     machines_add(k, missing, false, k->watch->want.why);
 }
 
-static bool is_broken(const struct pool_look *k, const struct catalog_machine *m)
+/* Outdated machines leave in this order, so an image whose cells or GPUs fail displaces no machine
+ * that works, or that works in part. */
+enum condition { CONDITION_USELESS, CONDITION_BROKEN, CONDITION_WORKING };
+
+static bool computes_on_gpus(const struct node *n)
 {
-    return machine_is_faulty(k->core, m) || machine_is_doubled(k->core, m);
+    for (const struct instance *i = n == NULL ? NULL : n->instances; i != NULL; i = i->node_next) {
+        if (i->gpus > 0 && i->gpu_health != GPU_HEALTH_FAILED) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static enum condition condition_of(const struct pool_look *k, const struct catalog_machine *m)
+{
+    if (!machine_is_faulty(k->core, m) && !machine_is_doubled(k->core, m)) {
+        return CONDITION_WORKING;
+    }
+    return computes_on_gpus(node_find(k->core, m->name)) ? CONDITION_BROKEN : CONDITION_USELESS;
 }
 
 /* A function on the machine that no new machine would run; NULL: there is none. Such a machine
@@ -90,8 +107,8 @@ static const struct function_state *stranded_on(const struct pool_look *k,
     const struct node *n = judged ? node_find(k->core, m->name) : NULL;
     for (const struct instance *i = n == NULL ? NULL : n->instances; i != NULL; i = i->node_next) {
         const struct function_state *f = i->function;
-        if (i->holding == HOLDING_STAYING && f->current != NULL &&
-            pool_failing(k->core, k->pool, f) != 0) {
+        const bool stays = i->holding == HOLDING_STAYING || leaving_reason(i) == LEAVE_GPU_DEGRADED;
+        if (stays && f->current != NULL && pool_failing(k->core, k->pool, f) != 0) {
             return f;
         }
     }
@@ -116,11 +133,11 @@ static uint32_t replaceable_count(const struct pool_look *k, uint32_t max)
 }
 
 /* The oldest first. Returns how many of count are left. */
-static uint32_t outdated_drain_where(struct pool_look *k, uint32_t count, bool broken)
+static uint32_t outdated_drain_where(struct pool_look *k, uint32_t count, enum condition condition)
 {
     for (const struct catalog_machine *m = k->pool->machines; m != NULL && count > 0; m = m->next) {
-        const char *why = broken == is_broken(k, m) ? replaceable(k, m) : NULL;
-        if (why != NULL) {
+        const char *why = replaceable(k, m);
+        if (why != NULL && condition_of(k, m) == condition) {
             machine_send(k, m, MACHINE_LEAVING, why);
             count--;
         }
@@ -128,11 +145,15 @@ static uint32_t outdated_drain_where(struct pool_look *k, uint32_t count, bool b
     return count;
 }
 
-/* Broken machines go first, so an image whose cells or GPUs fail displaces no machine that
- * works. */
+static uint32_t broken_drain(struct pool_look *k, uint32_t count)
+{
+    count = outdated_drain_where(k, count, CONDITION_USELESS);
+    return outdated_drain_where(k, count, CONDITION_BROKEN);
+}
+
 static void outdated_drain(struct pool_look *k, uint32_t count)
 {
-    (void)outdated_drain_where(k, outdated_drain_where(k, count, true), false);
+    (void)outdated_drain_where(k, broken_drain(k, count), CONDITION_WORKING);
 }
 
 /* The newest first. A successor stays while a machine is outdated. */
@@ -161,7 +182,7 @@ static void shrink(struct pool_look *k, uint32_t surplus)
         return;
     }
     /* While all machines are outdated, the oldest may be the only one that is of use. */
-    if (n->outdated > 0 && outdated_drain_where(k, count, true) < count) {
+    if (n->outdated > 0 && broken_drain(k, count) < count) {
         return;
     }
     const struct catalog_machine *m = pool_sizing_emptiest(k->core, k->pool);

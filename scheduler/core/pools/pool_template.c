@@ -3,6 +3,7 @@
 #include "common/function/labels.h"
 #include "proto/codec.h"
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/node_gpus.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/pool_machines.h"
 #include "scheduler/core/model/reserved_nodes.h"
@@ -15,11 +16,23 @@ enum { UUID_BYTES = 12 };
 
 /* ---- From a node ---- */
 
+/* A GPU that has fallen off the bus is missing, or tells neither its model nor its memory. */
+static bool has_lost_a_gpu(const struct node *n)
+{
+    for (size_t i = 0; i < n->gpu.gpus_count; i++) {
+        const struct gpu_report *g = &n->gpu.gpus[i];
+        if (g->health == GPU_HEALTH_FAILED && (g->model[0] == '\0' || g->memory_bytes == 0)) {
+            return true;
+        }
+    }
+    return node_gpus_are_missing(n);
+}
+
 static bool shows_its_size(const struct node *n)
 {
     const uint32_t gpus = n != NULL && n->gpu_said ? n->gpu.state : GPU_STATE_NONE;
     return n != NULL && node_ready(n) && !node_probes_gvisor(n) && gpus != GPU_STATE_STARTING &&
-           gpus != GPU_STATE_FAILING && gpus != GPU_STATE_SILENT;
+           gpus != GPU_STATE_FAILING && gpus != GPU_STATE_SILENT && !has_lost_a_gpu(n);
 }
 
 static const struct node *newest_node(const struct core *c, const struct catalog_pool *p)

@@ -184,6 +184,21 @@ static void replacement_row(const struct core *c, const struct catalog_pool *p, 
     put_number(t, "outdated", outdated);
 }
 
+static void backoff_row(const struct core *c, const struct catalog_pool *p, const char *subject,
+                        struct table *t)
+{
+    const struct pool_watch *w = pool_watch_find(c, p->name);
+    if (w == NULL || w->bad_in_a_row < 2 || p->deleting) {
+        return;
+    }
+    struct line l = {.text = ""};
+    line_say(&l,
+             "new machines were faulty, %u times in a row, so they are replaced more slowly: check "
+             "their image, then run skep pool resume %s",
+             w->bad_in_a_row, p->name);
+    line_row(t, subject, "pool_obstacle", &l);
+}
+
 bool why_names_pool(const char *subject)
 {
     return strncmp(subject, POOL_PREFIX, strlen(POOL_PREFIX)) == 0;
@@ -205,6 +220,7 @@ void why_pool(const struct core *c, const char *subject, struct table *t)
         need_row(c, p, &f, subject, t);
     }
     replacement_row(c, p, subject, t);
+    backoff_row(c, p, subject, t);
     char why[REASON_BYTES_MAX];
     if (p->spec.managed && pool_obstacle(c, p, why) != NULL) {
         struct line l = {.text = ""};

@@ -7,6 +7,7 @@
 #include "scheduler/core/pools/pool_tally.h"
 #include "scheduler/core/query/query_internal.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -153,11 +154,30 @@ struct status ask_pool_pairs(const struct core *c, const struct query *q, struct
     return status_ok();
 }
 
+/* Why the machine is in its state, or why and when it will be replaced. */
+static const char *machine_reason(const struct core *c, struct core_time now,
+                                  const struct catalog_machine *m, char text[REASON_BYTES_MAX])
+{
+    const char *outdated = machine_outdated(c, m), *fault = machine_fault(c, m);
+    const uint64_t due_us = machine_fault_due_us(c, m);
+    if (outdated != NULL && m->why[0] == '\0') {
+        return outdated;
+    }
+    if (fault == NULL || due_us == UINT64_MAX || due_us <= now.mono_us || !machine_serves(c, m)) {
+        return m->why;
+    }
+    (void)snprintf(text, REASON_BYTES_MAX,
+                   "%s; it is replaced in %" PRIu64 " min unless it recovers", fault,
+                   (due_us - now.mono_us - 1) / SECONDS_US(60) + 1);
+    return text;
+}
+
 static void machine_row(const struct core *c, struct table *t, const struct catalog_machine *m)
 {
     const struct node *n = node_find(c, m->name);
     const char *outdated = machine_outdated(c, m);
     const uint64_t now_ms = core_wall_ms(c, t->now);
+    char reason[REASON_BYTES_MAX];
     row_begin(t);
     put(t, "name", VALUE_TEXT, m->name);
     put(t, "pool", VALUE_TEXT, m->pool->name);
@@ -166,7 +186,7 @@ static void machine_row(const struct core *c, struct table *t, const struct cata
     put_number(t, "instances", n == NULL ? 0 : n->instances_count);
     put_bool(t, "outdated", outdated != NULL);
     put(t, "id", VALUE_TEXT, m->id);
-    put(t, "reason", VALUE_TEXT, m->why[0] == '\0' && outdated != NULL ? outdated : m->why);
+    put(t, "reason", VALUE_TEXT, machine_reason(c, t->now, m, reason));
     put_bool(t, "external", m->external);
 }
 

@@ -55,6 +55,7 @@ skep_test(scheduler_pool_plan_test SOURCES pool_plan_test.c LINK scheduler_place
 skep_test(scheduler_pool_sizing_test SOURCES pool_sizing_test.c pool_kit.c workload.c LINK scheduler_world)
 skep_test(scheduler_pool_template_test SOURCES pool_template_test.c pool_kit.c workload.c LINK scheduler_world)
 skep_test(scheduler_reserved_nodes_test SOURCES reserved_nodes_test.c pool_kit.c workload.c LINK scheduler_world)
+skep_test(scheduler_pool_gpus_test SOURCES pool_gpus_test.c pool_kit.c workload.c LINK scheduler_world)
 skep_test(scheduler_pool_removal_test SOURCES pool_removal_test.c pool_kit.c workload.c LINK scheduler_world)
 skep_test(scheduler_backlog_test SOURCES backlog_test.c LINK scheduler_world)
 skep_test(scheduler_outputs_test SOURCES outputs_test.c LINK scheduler_world)

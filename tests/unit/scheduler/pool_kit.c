@@ -107,7 +107,9 @@ static void machine_step(unsigned k)
                                                             .gvisor = provider.offer.gvisor,
                                                             .gvisor_why = provider.offer.gvisor_why,
                                                             .encryption = provider.offer.encryption,
-                                                            .no_cells = provider.offer.no_cells}});
+                                                            .no_cells = provider.offer.no_cells,
+                                                            .gpu = m->gpu,
+                                                            .gpu_count = m->gpu != NULL}});
 }
 
 void node_add(void)

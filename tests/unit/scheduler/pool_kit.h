@@ -31,6 +31,7 @@ extern struct provider {
         char name[WORD_BYTES], pool[WORD_BYTES];
         uint64_t joins_ms;
         bool joined, ended;
+        struct gpu_inventory *gpu; /* what its heartbeats report; may be NULL */
     } machines[MACHINES_MAX];
     unsigned added, refused;
 } provider;
