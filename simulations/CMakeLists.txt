@@ -43,6 +43,7 @@ skep_library(simulation
     forgetting.c
     functions.c
     gateways.c
+    gpu_faults.c
     handlers.c
     handovers.c
     instances.c

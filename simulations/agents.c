@@ -213,6 +213,7 @@ static bool env_send(void *data, uint64_t peer, const struct message *m)
         peer == agent_core_leader(a->core)) {
         instances_reported(a);
     }
+    gpu_faults_note_sent(a, m);
     if (streamers_lose(w, m)) {
         return true;
     }
@@ -347,6 +348,9 @@ static void on_message(void *data, uint64_t handle, struct endpoint *peer, struc
     a->sender = peer->owner;
     a->sender_term = m.term;
     tamper_agent(a->world, a->core, &handle, &m);
+    if (handle == agent_core_leader(a->core)) {
+        gpu_faults_note_received(a, &m);
+    }
     bool obeys = handle == agent_core_leader(a->core) && m.term == a->term_heard;
     if (m.type == MESSAGE_START && obeys && a->world->contention == NULL &&
         (world_has(a->world, FEATURE_FLEET) || a->world->ledger != NULL)) {

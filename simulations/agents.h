@@ -7,6 +7,7 @@
 
 #include "agent/core/agent_core.h"
 #include "simulations/clients.h"
+#include "simulations/gpu_faults.h"
 #include "simulations/network.h"
 #include "simulations/prefetches.h"
 
@@ -95,6 +96,7 @@ struct agent {
     struct gpu_report gpus[AGENT_GPUS_MAX];
     struct volume_inventory volumes; /* zeros: it has no disk */
     uint64_t gpu_changes;            /* as of the last heartbeat */
+    struct gpu_news gpu_news[AGENT_GPUS_MAX];
     char uuids[AGENT_GPUS_MAX][16];
     struct instance_run *instances;
     struct run *ended_runs; /* of no use any more, but events may name them */

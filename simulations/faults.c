@@ -2,6 +2,7 @@
 
 #include "simulations/agents.h"
 #include "simulations/gateways.h"
+#include "simulations/gpu_faults.h"
 #include "simulations/schedulers.h"
 #include "simulations/spawners.h"
 #include "simulations/stores.h"
@@ -537,6 +538,7 @@ void faults_disks(struct world *w)
 void faults_heal(struct world *w)
 {
     network_heal(w->network);
+    gpu_faults_heal(w);
     faults_disks(w);
     for (uint32_t i = 0; i < w->schedulers->count; i++) {
         struct scheduler *s = &w->schedulers->each[i];

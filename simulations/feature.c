@@ -5,6 +5,7 @@
 #include "simulations/changes.h"
 #include "simulations/contention.h"
 #include "simulations/faults.h"
+#include "simulations/gpu_faults.h"
 #include "simulations/handlers.h"
 #include "simulations/handovers.h"
 #include "simulations/keepers.h"
@@ -20,7 +21,6 @@
 #include <string.h>
 
 #define F(name) FEATURE_BIT(name)
-#define ALL ((UINT64_C(1) << FEATURE_COUNT_) - 1)
 #define MEMBERSHIP (F(REPLACE) | F(GROWTH) | F(MEMBERS))
 #define TREES (F(SERVICES) | F(NESTED))
 /* These name the functions of functions.c, or size the nodes and the load for them. */
@@ -49,12 +49,15 @@ static const struct row {
     struct shape shape; /* lower bounds */
     void (*plan)(struct world *w);
 } rows[FEATURE_COUNT_] = {
+    [FEATURE_GPU_FAULTS] = {"gpu-faults", "GPUs fail, are degraded or disappear, and recover",
+                            FAULT, 500, .needs = F(SERVICES) | F(GPUS), .refines = true,
+                            .shape = {.seconds = 90, .load_seconds = 230}, .plan = gpu_faults_plan},
     [FEATURE_IMAGES] = {"images",
                         "each revision has an image, which nodes fetch before an eviction", LOSSY,
                         20, .needs = F(SERVICES) | F(CHANGES)},
     [FEATURE_FREEZES] = {"freezes", "most or all daemons stand still together, and no hold is lost",
                          FAULT, 10, .needs = F(HOLDS),
-                         .excludes = ALL & ~(F(FREEZES) | F(HOLDS) | F(FIVE_SCHEDULERS)),
+                         .excludes = FEATURE_ALL & ~(F(FREEZES) | F(HOLDS) | F(FIVE_SCHEDULERS)),
                          .shape = {.schedulers = 1, .seconds = 120}, .plan = faults_freezes},
     [FEATURE_HOLDS] = {"holds", "owners hold instances and call them, beside the ordinary work",
                        LOSSY, 300,
@@ -81,7 +84,8 @@ static const struct row {
                               900, .needs = F(POOLS), .refines = true, .plan = pools_plan_faults},
     [FEATURE_RETENTION] = {"retention",
                            "a follower and an agent are away beyond retention.payloads", FAULT, 10,
-                           .needs = F(PAYLOADS), .excludes = ALL & ~(F(RETENTION) | F(PAYLOADS)),
+                           .needs = F(PAYLOADS),
+                           .excludes = FEATURE_ALL & ~(F(RETENTION) | F(PAYLOADS)),
                            .shape = {.agents = 3}},
     [FEATURE_FLEET] = {"fleet",
                        "160 unequal nodes with labels and GPUs; functions with constraints", LOSSY,
@@ -254,6 +258,8 @@ static const struct {
     {"fleet", COMMON_FAULTS | CRASHES | AGENT_FAULTS | F(FLEET) | F(MANY_CALLS)},
     {"servers", F(LONG_HANDLERS) | F(OPEN_STREAMS) | F(GPUS) | F(CHANGES)},
     {"prefetches", F(IMAGES) | F(GPUS) | NEW_LEADERS | F(AGENT_CRASHES)},
+    {"gpu-faults", F(GPU_FAULTS) | F(LONG_HANDLERS) | F(OPEN_STREAMS) | F(CHANGES) | F(GATEWAYS) |
+                       NEW_LEADERS | F(AGENT_CRASHES)},
     {"trees", F(NESTED) | F(QUOTAS) | F(BAD_CALLEE) | F(CHANGES)},
     {"applications", F(MANIFESTS) | NEW_LEADERS},
     {"contention", F(CONTENTION)},
@@ -344,7 +350,9 @@ uint64_t feature_draw(uint64_t seed)
     /* The streams of a world's events begin elsewhere, at a number drawn from the seed. */
     const bool faults = world_stream_start(seed, STREAM_WORLD) % 2 == 0;
     uint64_t set = 0;
-    for (uint32_t f = 0; f < FEATURE_COUNT_; f++) {
+    for (uint32_t n = 1; n <= FEATURE_COUNT_; n++) {
+        /* The feature gpu-faults refines later ones, so it comes last. */
+        const uint32_t f = (n + FEATURE_GPU_FAULTS) % FEATURE_COUNT_;
         const bool drawn = world_stream_start(seed, f) % 1000 < rows[f].permille;
         const bool lacks_base = rows[f].refines && (rows[f].needs & ~set) != 0;
         set |= drawn && !lacks_base && (faults || rows[f].effect != FAULT) ? bit(f) : 0;
@@ -429,7 +437,7 @@ static bool word_parse(const char *word, size_t size, uint64_t *set)
     const struct {
         const char *name;
         uint64_t features;
-    } groups[] = {{"all", ALL}, {"faults", feature_faults()}, {"none", 0}};
+    } groups[] = {{"all", FEATURE_ALL}, {"faults", feature_faults()}, {"none", 0}};
     for (size_t i = 0; i < sizeof groups / sizeof groups[0]; i++) {
         if (is_named(groups[i].name, word, size)) {
             *set |= groups[i].features;

@@ -16,6 +16,7 @@
 /* Of two drawn features that exclude each other, the earlier one stays. A new feature at the top
  * changes no random stream of the others. */
 enum feature {
+    FEATURE_GPU_FAULTS,
     FEATURE_IMAGES,
     FEATURE_FREEZES,
     FEATURE_HOLDS,
@@ -82,7 +83,10 @@ enum feature {
     FEATURE_COUNT_
 };
 
+_Static_assert(FEATURE_COUNT_ <= 64, "a set of features is a uint64_t");
+
 #define FEATURE_BIT(name) (UINT64_C(1) << FEATURE_##name)
+#define FEATURE_ALL (UINT64_MAX >> (64 - FEATURE_COUNT_))
 
 enum { FEATURE_LIST_BYTES_MAX = 1024 };
 

@@ -17,7 +17,7 @@
 #include <string.h>
 
 /* of a thousand, while the world is not calm */
-enum { START_REFUSED = 20, INVOKE_REFUSED = 5, DEAF = 200 };
+enum { START_REFUSED = 20, INVOKE_REFUSED = 5, DEAF = 200, HANGS_ON_FAILED_GPU = 300 };
 enum { HURRIED_US = 20000 };
 
 static bool wild(const struct agent *a)
@@ -96,7 +96,7 @@ static void on_started(struct world *w, void *data, uint64_t arg)
         instance_end(i, STATUS_CRASHED, "exit code 3");
         return;
     }
-    if (happens(a, i->function->start_fails)) {
+    if (happens(a, i->function->start_fails) || gpu_faults_have_hit(i)) {
         instance_end(i, STATUS_CRASHED, "exit code 1");
         return;
     }
@@ -299,12 +299,13 @@ static void on_finished(struct world *w, void *data, uint64_t arg)
         instance_end(r->owner, STATUS_CRASHED, "killed by signal 11");
         return;
     }
-    if (happens(a, f->hangs)) {
+    const bool lacks_gpu = gpu_faults_have_hit(r->owner);
+    if (happens(a, f->hangs) || (lacks_gpu && world_chance(w, HANGS_ON_FAILED_GPU))) {
         r->hangs = true;
         return;
     }
     r->has_reason = is_bad(r);
-    if (happens(a, f->fails) || r->has_reason ||
+    if (happens(a, f->fails) || r->has_reason || lacks_gpu ||
         (r->owner->canary == CANARY_FAILING && f->drawn == NULL)) {
         run_finish(r, STATUS_FAILED);
     } else if (!handler_begin(r)) {

@@ -22,6 +22,7 @@ static const struct {
     [INVARIANT_POOLS] = {"pools", "a pool adds the machines that work needs, and wastes none"},
     [INVARIANT_FAIRNESS] = {"fairness", "a full cluster is shared by priorities and weights"},
     [INVARIANT_WHY] = {"why", "skep why gives every waiter a true cause, and true times"},
+    [INVARIANT_GPUS] = {"gpus", "an instance on a failed GPU gets no work, and stops"},
 };
 
 enum { OVERDUE_MS = 5000 }; /* beyond its longest run, after which a handler counts as hanging */

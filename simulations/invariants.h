@@ -23,6 +23,7 @@ enum invariant {
     INVARIANT_POOLS,    /* pool_checks.h */
     INVARIANT_FAIRNESS, /* fairness.h */
     INVARIANT_WHY,      /* why.h */
+    INVARIANT_GPUS,     /* gpu_faults.h */
     INVARIANT_COUNT_
 };
 

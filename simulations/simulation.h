@@ -71,6 +71,8 @@ enum { SIMULATION_FAILURE_BYTES_MAX = 512 };
     X(ANY_LEASE, "any-lease", "agents take the answer that an attempt is given up for a lease")    \
     X(FORGET_HOLD, "forget-hold", "a restarted agent takes held instances for ordinary ones")      \
     X(NO_GPUS, "no-gpus", "GPUs are lost on the way to the leader")                                \
+    X(GPU_MILD, "gpu-mild", "the leader takes a failed GPU for a degraded one")                    \
+    X(LONG_GRACE, "long-grace", "every function gets a stream_grace of ten minutes")               \
     X(NO_AFFINITY, "no-affinity", "anti-affinities are lost on the way into the log")              \
     X(NO_SPREAD, "no-spread", "placement.spread is lost on the way into the log")                  \
     X(SHORT_REPORT, "short-report", "the last leader overlooks one instance of each node")         \

@@ -151,6 +151,15 @@ static void misread_node(const struct scheduler *s, struct node_register *r)
     }
 }
 
+static void misread_gpus(const struct scheduler *s, struct gpu_inventory *inventory)
+{
+    for (size_t k = 0; k < inventory->gpus_count && is(s, SIMULATION_BUG_GPU_MILD); k++) {
+        if (inventory->gpus[k].health == GPU_HEALTH_FAILED) {
+            inventory->gpus[k].health = GPU_HEALTH_DEGRADED;
+        }
+    }
+}
+
 static void list_shorten(const struct scheduler *s, struct admin *report)
 {
     size_t kept = 0;
@@ -172,6 +181,9 @@ bool tamper_receive(struct scheduler *s, uint64_t *peer, struct message *m)
     s->asked = m->request;
     if (m->type == MESSAGE_NODE_REGISTER) {
         misread_node(s, &m->node_register);
+    }
+    if (m->type == MESSAGE_HEARTBEAT && m->heartbeat.gpu_count > 0) {
+        misread_gpus(s, m->heartbeat.gpu);
     }
     if (m->type == MESSAGE_RESULT && m->result.durable && is(s, SIMULATION_BUG_ANY_ATTEMPT)) {
         take_for_current(s, peer, &m->result);
@@ -263,6 +275,9 @@ void tamper_propose(struct scheduler *s, struct command *c)
     }
     if (c->type == COMMAND_DEPLOY && is(s, SIMULATION_BUG_NO_AFFINITY)) {
         c->command_deploy.spec->anti_affinity_count = 0;
+    }
+    if (c->type == COMMAND_DEPLOY && is(s, SIMULATION_BUG_LONG_GRACE)) {
+        c->command_deploy.spec->stream_grace_ms = 600000;
     }
     if (c->type == COMMAND_DEPLOY && is(s, SIMULATION_BUG_NO_SPREAD)) {
         c->command_deploy.spec->spread = "";

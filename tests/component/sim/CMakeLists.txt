@@ -28,6 +28,7 @@ sim_seeds(sim_contention_seeds contention 1 16)
 sim_seeds(sim_pools_seeds pools 1 30)
 sim_seeds(sim_streams_seeds streams 1 20)
 sim_seeds(sim_prefetches_seeds prefetches 1 20)
+sim_seeds(sim_gpu_faults_seeds gpu-faults 1 20)
 sim_seeds(sim_replace_seeds replace 1 20)
 # The range also fails if too many of its seeds get a deadlock error in a tight fit.
 sim_seeds(sim_tight_seeds mix 10000 350 --with nested,quotas --without faults)

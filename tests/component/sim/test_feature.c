@@ -42,7 +42,7 @@ static void every_feature_is_drawn_and_every_draw_is_valid(void **state)
         assert_int_equal(features_of(seed, set, UINT64_MAX), set);
         seen |= set;
     }
-    assert_int_equal(seen, (UINT64_C(1) << FEATURE_COUNT_) - 1);
+    assert_int_equal(seen, FEATURE_ALL);
 }
 
 static void removing_a_feature_keeps_the_others(void **state)
@@ -98,7 +98,7 @@ static void every_scenario_is_a_preset_that_loses_no_feature(void **state)
 static void a_printed_list_parses_to_the_same_set(void **state)
 {
     (void)state;
-    const uint64_t sets[] = {0, F(STREAMS), feature_faults(), (UINT64_C(1) << FEATURE_COUNT_) - 1};
+    const uint64_t sets[] = {0, F(STREAMS), feature_faults(), FEATURE_ALL};
     for (size_t i = 0; i < sizeof sets / sizeof sets[0]; i++) {
         char names[FEATURE_LIST_BYTES_MAX];
         uint64_t parsed = 1;

@@ -266,6 +266,8 @@ static const struct {
     {SIMULATION_BUG_ANY_LEASE, "writers", "beside its retry"},
     {SIMULATION_BUG_FORGET_HOLD, "holds", "serves a second owner"},
     {SIMULATION_BUG_NO_GPUS, "fleet", "and there is room on"},
+    {SIMULATION_BUG_GPU_MILD, "gpu-faults", "gets work on a failed GPU"},
+    {SIMULATION_BUG_LONG_GRACE, "gpu-faults", "still runs on a failed GPU"},
     {SIMULATION_BUG_NO_AFFINITY, "fleet", "against an anti-affinity"},
     {SIMULATION_BUG_NO_SPREAD, "fleet", "is not spread"},
     {SIMULATION_BUG_SHORT_REPORT, "fleet", "though nothing is missing"},
@@ -335,6 +337,7 @@ static const uint8_t seeds_skipped[SIMULATION_BUG_COUNT_] = {
     [SIMULATION_BUG_SMALL_REQUEST] = 22, [SIMULATION_BUG_NO_LIMIT] = 4,
     [SIMULATION_BUG_LOW_CHILD] = 4,      [SIMULATION_BUG_OLD_BACKUP] = 2,
     [SIMULATION_BUG_FORGET_HOLD] = 2,    [SIMULATION_BUG_FALSE_MIN] = 3,
+    [SIMULATION_BUG_GPU_MILD] = 7,       [SIMULATION_BUG_LONG_GRACE] = 25,
 };
 
 static bool found(size_t at, char said[SAID_BYTES])
