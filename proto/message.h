@@ -19,7 +19,6 @@
 
 #include "common/buffer.h"
 #include "common/ids.h"
-#include "proto/gpu_cdi.h"
 #include "proto/skep.rows.h"
 
 #include <stdint.h>

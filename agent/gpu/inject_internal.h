@@ -2,8 +2,8 @@
 #ifndef AGENT_GPU_INJECT_INTERNAL_H
 #define AGENT_GPU_INJECT_INTERNAL_H
 
+#include "agent/gpu/cdi_command.h"
 #include "agent/gpu/inject.h"
-#include "proto/message.h"
 
 #define INJECT_FIX_CDI "; fix: run " GPU_CDI_COMMAND
 

@@ -2,7 +2,7 @@
 
 #include "agent/check/program/check_program.h"
 #include "agent/check/program/kernel.h"
-#include "proto/gpu_cdi.h"
+#include "agent/gpu/cdi_command.h"
 
 #include <dlfcn.h>
 #include <errno.h>

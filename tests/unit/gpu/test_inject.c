@@ -1,6 +1,6 @@
 /* How CDI files are compared with the driver, and how the driver's files are found and linked. */
+#include "agent/gpu/cdi_command.h"
 #include "agent/gpu/inject.h"
-#include "proto/gpu_cdi.h"
 #include "tests/unit/config/folder.h"
 
 #define HEAD "---\ncdiVersion: 0.5.0\nkind: nvidia.com/gpu\n"
