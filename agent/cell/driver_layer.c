@@ -88,6 +88,19 @@ static bool directory_resolve(const struct writer *w, const char *path, char out
            snprintf(out, PATH_MAX, "%s%s", existing + strlen(top), rest) < PATH_MAX;
 }
 
+/* Whether a file or a dangling link stands where the directory or one of its parents would be. */
+static bool directory_is_blocked(const struct writer *w, const char *directory)
+{
+    char path[PATH_MAX];
+    (void)snprintf(path, sizeof path, "%s", directory);
+    for (; path[0] != '\0' && !root_has(w, path, O_DIRECTORY); *strrchr(path, '/') = '\0') {
+        if (root_has(w, path, O_NOFOLLOW)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* ---- Files of the layer ---- */
 
 /* Creates the directory in the layer, and opens it as w->directory_fd. */
@@ -125,6 +138,9 @@ static struct status link_put(struct writer *w, const char *path, const char *ta
     }
     const char *name = strrchr(path, '/') + 1;
     (void)snprintf(directory, sizeof directory, "%.*s", (int)(name - 1 - path), path);
+    if (strcmp(directory, w->directory) != 0 && directory_is_blocked(w, directory)) {
+        return status_ok();
+    }
     TRY(directory_enter(w, directory));
     if (unlinkat(w->directory_fd, name, 0) != 0 && errno == EISDIR) {
         return status_ok();

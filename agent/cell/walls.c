@@ -132,8 +132,8 @@ static int do_OPEN_STACK(struct builder *b, const struct step *s)
     return error != 0 ? error : errno_of(umount2(top->source, MNT_DETACH));
 }
 
-/* An overlay cannot have a directory of the host that has mounts below it. Such a directory stays
- * as it is: the driver is then found through the loader's cache and the variables. */
+/* An overlay fails on a directory of the host that has mounts below it, and on a kernel without
+ * overlayfs. The directory then stays as it is, and LD_LIBRARY_PATH still leads to the driver. */
 static int do_OPEN_COVERED(struct builder *b, const struct step *s)
 {
     struct step copy = *s;

@@ -1,5 +1,5 @@
 /* The host check's image. It has the host's C library and nothing else, so a GPU's driver can only
- * come from the CDI files, as in a user's image.
+ * come from the agent, as in a user's image.
  *
  * Thread: the rig's. */
 #ifndef AGENT_CHECK_HOST_IMAGE_H

@@ -46,7 +46,7 @@ struct gpu_inventory *agent_gpus_inventory(const struct agent_gpus *g);
 /* Returns the reader of the driver, borrowed for g's life. */
 struct gpu *agent_gpus_reader(const struct agent_gpus *g);
 
-/* An instance has failed on the device, so no other gets it before a new CUDA check. */
+/* An instance has failed on the device. Once it is free, it is withheld until a new CUDA check. */
 void agent_gpus_doubt(struct agent_gpus *g, const char *uuid, uint64_t now_us);
 /* The course of a CUDA check, as with usable_take, usable_record and usable_release. The inventory
  * and the next heartbeat have each change. */

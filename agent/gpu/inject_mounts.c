@@ -126,7 +126,19 @@ static struct status link_add(struct gpu_edits *e, const char *directory, const 
     return inject_path_add(&e->arena, e->links, &e->links_count, (struct cdi_path){target, path});
 }
 
-/* A library has its file's name, the name that the loader asks for, and NAME.so for the linker. */
+static bool is_linked_against(const char *short_name)
+{
+    static const char *const names[] = {"libcuda.so", "libnvidia-ml.so", "libnvcuvid.so",
+                                        "libnvidia-encode.so", "libnvidia-opticalflow.so"};
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        if (strcmp(short_name, names[i]) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A library has its file's name, and the name that the loader asks for. Some have NAME.so too. */
 static struct status library_links_add(struct gpu_edits *e, const char *name, const char *soname,
                                        const char *target)
 {
@@ -141,7 +153,8 @@ static struct status library_links_add(struct gpu_edits *e, const char *name, co
         return status_ok();
     }
     (void)snprintf(short_name, sizeof short_name, "%.*s.so", (int)(version - name), name);
-    return link_add(e, CELL_DRIVER_LIBRARIES, short_name, target);
+    return is_linked_against(short_name) ? link_add(e, CELL_DRIVER_LIBRARIES, short_name, target)
+                                         : status_ok();
 }
 
 static struct status file_links_add(struct gpu_edits *e, const char *path, const char *target)

@@ -1,6 +1,6 @@
 /* The GPUs of an instance, as its snapshot's key has them in the part "GPU driver":
  *
- *     570.86.10, NVIDIA H100 80GB HBM3, GPU-5a3f... GPU-77c0...
+ *     580.95.05, NVIDIA H100 80GB HBM3, GPU-5a3f... GPU-77c0...
  *
  * Thread: any; no shared state. */
 #ifndef AGENT_GPU_PARKED_H

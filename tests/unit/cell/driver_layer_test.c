@@ -102,6 +102,13 @@ static void an_images_links_are_followed_within_it(void **state)
         "rmdir ../outside; [ ! -e $1/usr ]; ldconfig -p -C $1/etc/ld.so.cache | grep -q '^2 libs'");
 }
 
+static void a_dangling_link_of_the_image_stays(void **state)
+{
+    (void)state;
+    layer_make("mkdir etc; ln -s ../run/vulkan etc/vulkan");
+    shell("[ ! -e $1/etc/vulkan ]");
+}
+
 /* ldconfig lists the entries in the file's order, which the loader's bisection depends on. */
 static void the_cache_keeps_the_images_entries_in_order(void **state)
 {
@@ -162,6 +169,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(the_libraries_go_where_the_root_has_its_own),
         TEST(an_images_links_are_followed_within_it),
+        TEST(a_dangling_link_of_the_image_stays),
         TEST(the_cache_keeps_the_images_entries_in_order),
         TEST(only_a_later_libcuda_of_the_image_replaces_the_nodes),
         TEST(only_the_directories_with_links_get_an_overlay),

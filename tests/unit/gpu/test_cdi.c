@@ -290,7 +290,6 @@ static void libraries_and_programs_lie_in_folders_of_their_own(void **state)
     static const char *const links[][2] = {
         {CELL_DRIVER_LIBRARIES "/a.so.5", CELL_DRIVER_FILES "/usr/lib/x/a.so.5"},
         {CELL_DRIVER_LIBRARIES "/libnvidia-ml.so.1", CELL_DRIVER_FILES "/usr/lib/x/a.so.5"},
-        {CELL_DRIVER_LIBRARIES "/a.so", CELL_DRIVER_FILES "/usr/lib/x/a.so.5"},
         {CELL_DRIVER_PROGRAMS "/nvidia-smi", CELL_DRIVER_FILES "/usr/bin/nvidia-smi"},
         {"/etc/vulkan/icd.json", CELL_DRIVER_FILES "/etc/vulkan/icd.json"},
         {CELL_DRIVER_LIBRARIES "/os.so", CELL_DRIVER_FILES "/usr/lib/os.so"},

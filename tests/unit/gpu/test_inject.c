@@ -152,8 +152,8 @@ static void without_a_cdi_file_the_drivers_files_are_found(void **state)
     assert_string_equal(file_at(CELL_DRIVER_PROGRAMS "/nvidia-smi"), "nvidia-smi");
     assert_string_equal(file_at("/etc/OpenCL/vendors/nvidia.icd"), "nvidia.icd");
     assert_string_equal(file_at(CELL_DRIVER_LIBRARIES "/libnvcuvid.so"), "");
-    assert_string_equal(file_at(CELL_DRIVER_LIBRARIES "/libother.so"), "");
-    assert_string_equal(file_at(CELL_DRIVER_LIBRARIES "/libnvoptix.so"), "");
+    assert_string_equal(file_at(CELL_DRIVER_LIBRARIES "/libother.so.1"), "");
+    assert_string_equal(file_at(CELL_DRIVER_LIBRARIES "/libnvoptix.so.999.1.sig"), "");
     assert_true(edits.edits.cuda_compat);
 
     const uint64_t installed = gpu_sources_stamp(&sources);
