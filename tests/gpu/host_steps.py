@@ -54,4 +54,5 @@ def floors(lab, report):
     """what the link and the driver allow: copies, pinning, allocation, and the driver's checkpoint"""
     unit_bytes = 4 << 20 if lab.is_rehearsal else 1 << 30
     for name, figures in lab.user_json([sys.executable, lab.program("floors.py")], unit_bytes).items():
+        assert name != "error", figures
         report.add(name, MEASURED, **figures)

@@ -64,8 +64,12 @@ def parse_arguments():
     return arguments
 
 
+class Overdue(Exception):
+    """Not TimeoutError, which the steps would catch as an OSError."""
+
+
 def on_alarm(*_):
-    raise TimeoutError(f"the step has taken over {STEP_SECONDS} s")
+    raise Overdue(f"the step has taken over {STEP_SECONDS} s")
 
 
 def run_step(name, lab, report):

@@ -8,6 +8,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import traceback
 from concurrent.futures import ThreadPoolExecutor
 from ctypes import byref, c_int, c_size_t, c_uint64, c_void_p
 
@@ -142,13 +143,16 @@ def hold(size):
 
 def main():
     floors = Floors(json.load(sys.stdin))
-    floors.link()
-    floors.pinning()
-    floors.page_cache()
-    for pieces in 1, 256:
-        floors.mapping(pieces)
-    for units in 0, 4:
-        floors.checkpoint(units)
+    try:
+        floors.link()
+        floors.pinning()
+        floors.page_cache()
+        for pieces in 1, 256:
+            floors.mapping(pieces)
+        for units in 0, 4:
+            floors.checkpoint(units)
+    except Exception:
+        floors.results["error"] = traceback.format_exc()
     print(json.dumps(floors.results))
 
 
