@@ -17,7 +17,7 @@ def wait_for(condition, what, seconds=60):
     deadline = time.monotonic() + seconds
     while not (answer := condition()):
         assert time.monotonic() < deadline, f"not within {seconds} s: {what}"
-        time.sleep(0.1)
+        time.sleep(0.1)  # lint: allow sleep-in-test: the pack has no tests/lib
     return answer
 
 

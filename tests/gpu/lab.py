@@ -14,12 +14,11 @@ import struct
 import subprocess
 import sys
 import tempfile
-import time
 from contextlib import AbstractContextManager, contextmanager, suppress
 from pathlib import Path
 
 import fake_host
-from dev_cluster import DevCluster
+from dev_cluster import DevCluster, wait_for
 from report import Skip
 
 HERE = Path(__file__).resolve().parent
@@ -183,14 +182,11 @@ class Lab(AbstractContextManager):
 
 
 def end_group(process):
-    """Returns once the process's group has released the GPU, or after 30 s."""
+    """Returns once the process's group has released the GPU."""
     with suppress(ProcessLookupError):
         os.killpg(process.pid, signal.SIGKILL)
         process.wait()
-        for _ in range(300):
-            if not group_has_members(process.pid):
-                return
-            time.sleep(0.1)
+        wait_for(lambda: not group_has_members(process.pid), "the killed processes have ended")
 
 
 def group_has_members(group):
