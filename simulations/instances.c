@@ -513,12 +513,19 @@ void instance_cancel(struct agent *a, struct id128 id, struct id128 invocation, 
     }
 }
 
+/* An agent gives a call the timeout of its function, even if the caller's is shorter. */
+static uint64_t hang_end_us(const struct run *r)
+{
+    const uint64_t spared_us = r->call != NULL ? r->began_us + r->owner->timeout_ms * MS_US : 0;
+    return spared_us > r->deadline_us ? spared_us : r->deadline_us;
+}
+
 bool instances_hang(const struct world *w)
 {
     for (uint32_t n = 0; n < w->agents->count; n++) {
         for (const struct instance_run *i = w->agents->each[n].instances; i != NULL; i = i->next) {
             for (const struct run *r = i->runs; r != NULL; r = r->next) {
-                if (r->hangs && !r->finished && world_now(w) < r->deadline_us) {
+                if (r->hangs && !r->finished && world_now(w) < hang_end_us(r)) {
                     return true;
                 }
             }
