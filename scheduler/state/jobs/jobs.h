@@ -201,6 +201,7 @@ struct job {
     bool is_parent;        /* its attempt counts in job_namespace.parents */
     bool has_held;         /* a hold whose owner may know its instance */
     uint8_t failed_starts; /* of instances that were dedicated to this hold */
+    uint8_t gpu_excuses;   /* attempts that ended with their GPU, and used no retry */
     bool has_strays;       /* an agent has reported an attempt that was not taken over */
     bool is_covered;       /* only within hold_starts.c */
     struct attempt *running;

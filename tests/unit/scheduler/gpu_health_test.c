@@ -322,6 +322,41 @@ static void a_durable_attempt_that_fails_with_its_gpu_uses_no_retry(void **state
     assert_true(said("a2 invoke v1.2 i2"));
 }
 
+/* Attempt n of a job runs in instance n, whose GPU fails each time. code UNKNOWN: it hangs. */
+static void expect_an_end_with_the_third_gpu(enum status_code code)
+{
+    have_gpus(4);
+    w->spec.retries_max = 0;
+    have_instances(1);
+    user_spawn(w, 1, ++requests, &(struct spawn){0});
+    for (unsigned n = 1; n <= 3; n++) {
+        char line[32];
+        (void)snprintf(line, sizeof line, "a2 invoke v1.%u i%u", n, n);
+        assert_true(said(line));
+        gpu_becomes(n, GPU_HEALTH_FAILED);
+        world_run(w, 100);
+        agent_ready(w, 2, n + 1);
+        world_run(w, code == STATUS_UNKNOWN ? GRACE_MS : 0);
+        agent_durable_result(w, 2, 1, n, n, code, "CUDA error");
+        agent_ended(w, 2, n, STATUS_CRASHED, "killed");
+        world_run(w, 100);
+    }
+    assert_false(said("invoke v1.4"));
+    assert_int_equal(jobs_find(&w->core->catalog.jobs, invocation_n(w, 1))->state, INVOCATION_DEAD);
+}
+
+static void a_job_that_fails_with_gpu_after_gpu_uses_its_retries(void **state)
+{
+    (void)state;
+    expect_an_end_with_the_third_gpu(STATUS_FAILED);
+}
+
+static void a_job_that_hangs_with_gpu_after_gpu_uses_its_retries(void **state)
+{
+    (void)state;
+    expect_an_end_with_the_third_gpu(STATUS_UNKNOWN);
+}
+
 static void an_invocation_that_may_run_once_is_not_repeated_after_its_error(void **state)
 {
     (void)state;
@@ -580,6 +615,8 @@ int main(void)
         TEST(all_instances_that_share_a_failed_gpu_leave),
         TEST(a_failed_mig_instance_spares_its_siblings),
         TEST(a_durable_attempt_that_fails_with_its_gpu_uses_no_retry),
+        TEST(a_job_that_fails_with_gpu_after_gpu_uses_its_retries),
+        TEST(a_job_that_hangs_with_gpu_after_gpu_uses_its_retries),
         TEST(an_invocation_that_may_run_once_is_not_repeated_after_its_error),
         TEST(a_canary_on_a_failed_gpu_gets_no_call_and_no_blame),
         TEST(a_sandbox_goes_on_and_is_listed_with_its_failed_gpu),
