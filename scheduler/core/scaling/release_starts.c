@@ -210,7 +210,8 @@ static void capacity_note(struct core_time now, const struct function_state *f)
     }
 }
 
-/* An instance that has been replaced does not serve again. */
+/* An instance that has been replaced does not serve again. One on a silent node is not counted,
+ * but nothing has replaced it. */
 static void leaving_update(struct core *c, struct function_state *f)
 {
     const bool serves = f->canary->leaving > 0 && f->canary->ready == f->canary->leaving;
@@ -220,7 +221,7 @@ static void leaving_update(struct core *c, struct function_state *f)
     f->release->leaving_serves = serves;
     for (struct instance *i = f->instances; i != NULL; i = i->next) {
         if (i->side == f->canary && instance_is_leaving(i)) {
-            i->leaving.closed |= !serves;
+            i->leaving.closed |= f->canary->ready > f->canary->leaving;
             instance_refile(c, i);
         }
     }

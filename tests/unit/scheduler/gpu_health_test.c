@@ -90,6 +90,25 @@ static void have_one_without_minimum(void)
     forget_lines(w);
 }
 
+/* The old revision has i1 on GPU-1, and its canary has i2 on GPU-2. */
+static void have_a_canary(void)
+{
+    have_gpus(2);
+    w->spec.concurrency = 16;
+    have_instances(1);
+    const struct command release = {.type = COMMAND_DEPLOY,
+                                    .by = "",
+                                    .time_ms = w->now.unix_ms,
+                                    .command_deploy = {.spec = &w->spec,
+                                                       .revision = world_revision(3),
+                                                       .steps = &(struct release_step){500},
+                                                       .steps_count = 1}};
+    assert_true(status_is_ok(world_apply(w, &release)));
+    world_run(w, 100);
+    agent_ready(w, 2, 2);
+    world_run(w, 100);
+}
+
 /* Node n2 registers with i1 on GPU-1. */
 static void register_with_i1(void)
 {
@@ -373,20 +392,7 @@ static void an_invocation_that_may_run_once_is_not_repeated_after_its_error(void
 static void a_canary_on_a_failed_gpu_gets_no_call_and_no_blame(void **state)
 {
     (void)state;
-    have_gpus(2);
-    w->spec.concurrency = 16;
-    have_instances(1);
-    const struct command release = {.type = COMMAND_DEPLOY,
-                                    .by = "",
-                                    .time_ms = w->now.unix_ms,
-                                    .command_deploy = {.spec = &w->spec,
-                                                       .revision = world_revision(3),
-                                                       .steps = &(struct release_step){500},
-                                                       .steps_count = 1}};
-    assert_true(status_is_ok(world_apply(w, &release)));
-    world_run(w, 100);
-    agent_ready(w, 2, 2);
-    world_run(w, 100);
+    have_a_canary();
     const struct attempt *a = send_get();
     for (unsigned k = 0; k < 4 && place_of(a) != 2; k++) {
         a = send_get();
@@ -587,6 +593,24 @@ static void an_instance_on_a_degraded_gpu_outlives_its_agent_and_its_leader(void
     expect_answer("instances", "f", "notice=its GPU is degraded");
 }
 
+static void a_canary_on_a_degraded_gpu_outlives_a_silence_of_its_node(void **state)
+{
+    (void)state;
+    have_a_canary();
+    gpu_becomes(2, GPU_HEALTH_DEGRADED);
+    world_run(w, 1000);
+    w->alive[2] = false;
+    while (!node_find(w->core, "n2")->silent) {
+        world_run(w, 100);
+    }
+    world_run(w, 100);
+    w->alive[2] = true;
+    inventory_report();
+    world_run(w, 1000);
+    assert_false(said("stop"));
+    assert_true(call_once() == 2 || call_once() == 2 || call_once() == 2);
+}
+
 static void a_drain_ends_an_instance_on_a_degraded_gpu(void **state)
 {
     (void)state;
@@ -631,6 +655,7 @@ int main(void)
         TEST(an_instance_stays_when_its_degraded_gpu_recovers),
         TEST(a_degraded_gpu_that_fails_closes_its_instance),
         TEST(an_instance_on_a_degraded_gpu_outlives_its_agent_and_its_leader),
+        TEST(a_canary_on_a_degraded_gpu_outlives_a_silence_of_its_node),
         TEST(a_drain_ends_an_instance_on_a_degraded_gpu),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
