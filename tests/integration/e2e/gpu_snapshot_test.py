@@ -82,14 +82,14 @@ def nvml(gpu, driver, cuda):
             f"0.pci=00000000:0{gpu}:00.0\n0.total=85520809984\n0.used=1048576\n0.procs=0\n")
 
 
-def cdi(nodes=(0, 1)):
+def cdi():
     edits = {
         "deviceNodes": [{"path": "/dev/nvidiactl", "hostPath": "/dev/null"}],
         "mounts": [{"hostPath": CUDA, "containerPath": "/usr/lib/x86_64-linux-gnu/libcuda.so.1"}],
     }
     devices = [
         {"name": uuid, "containerEdits": {"deviceNodes": [{"path": f"/dev/nvidia{n}", "hostPath": "/dev/zero"}]}}
-        for n, uuid in zip(nodes, GPUS)
+        for n, uuid in enumerate(GPUS)
     ]
     return {"cdiVersion": "0.6.0", "kind": "nvidia.com/gpu", "containerEdits": edits, "devices": devices}
 
@@ -213,10 +213,16 @@ class GpuSnapshots(GpuCase):
         self.assertEqual(cluster.call_json("layered")["origin"], "restored")
 
     def test_a_restore_that_fails_is_a_cold_start(self):
-        """The driver does not find the device where it was."""
+        """The driver does not find the device where it was. The function has device nodes of its own, so that the agent's check still passes."""
+        def put_node(number):
+            content = cdi()
+            content["containerEdits"]["deviceNodes"].append({"path": f"/dev/own/nvidia{number}", "hostPath": "/dev/zero"})
+            self.write_cdi(content)
+
         self.node()
-        cold = self.made("lost")
-        self.write_cdi(cdi(nodes=(1, 0)))
+        put_node(0)
+        cold = self.made("lost", env="{FAKE_CUDA_DEV: /dev/own}")
+        put_node(1)
         answer = self.cluster.call_json("lost")
         self.assertEqual((answer["origin"], json.loads(answer["output"])), ("cold", {**cold, "device": 1}))
         why = wait_for(lambda: "quarantined" in self.why("lost") and self.why("lost"), "it is in quarantine")

@@ -12,10 +12,12 @@ from gpus import FakeDriver, GpuCase, gpu_uuid
 SIMULATE = "gpu: {simulate: [{model: H100, memory: 80Gi, count: 2}, {model: T4, memory: 16Gi}]}\n"
 FAKE = os.environ["SKEP_FAKE_NVML"]
 
-SAYS = """count=1
+FIRST = gpu_uuid(0)
+
+SAYS = f"""count=1
 driver=550.54.15
 cuda=12040
-0.uuid=GPU-5a3f
+0.uuid={FIRST}
 0.name=NVIDIA H100 80GB HBM3
 0.pci=00000000:3B:00.0
 0.total=85520809984
@@ -36,7 +38,7 @@ def handle(payload):
     return {"env": {k: os.environ[k] for k in keys if k in os.environ}, "nodes": nodes}
 """
 
-TWO = SAYS.replace("count=1", "count=2").replace("procs=3", "procs=0") + """1.uuid=GPU-9c1b
+TWO = SAYS.replace("count=1", "count=2").replace("procs=3", "procs=0") + f"""1.uuid={gpu_uuid(1)}
 1.name=NVIDIA H100 80GB HBM3
 1.pci=00000000:5E:00.0
 1.total=85520809984
@@ -44,7 +46,7 @@ TWO = SAYS.replace("count=1", "count=2").replace("procs=3", "procs=0") + """1.uu
 1.procs=0
 """
 
-# The nodes are /dev/null outside, so that a machine without GPUs has them.
+# The nodes are /dev/null and /dev/zero outside, so that a machine without GPUs has them.
 CDI = {
     "cdiVersion": "0.6.0",
     "kind": "nvidia.com/gpu",
@@ -55,8 +57,8 @@ CDI = {
         "hooks": [{"hookName": "createContainer", "path": "/usr/bin/nvidia-ctk", "args": ["nvidia-ctk", "hook"]}],
     },
     "devices": [
-        {"name": "GPU-5a3f", "containerEdits": {"deviceNodes": [{"path": "/dev/nvidia0", "hostPath": "/dev/null"}]}},
-        {"name": "1", "containerEdits": {"deviceNodes": [{"path": "/dev/nvidia1", "hostPath": "/dev/null"}]}},
+        {"name": FIRST, "containerEdits": {"deviceNodes": [{"path": "/dev/nvidia0", "hostPath": "/dev/zero"}]}},
+        {"name": "1", "containerEdits": {"deviceNodes": [{"path": "/dev/nvidia1", "hostPath": "/dev/zero"}]}},
     ],
 }
 
@@ -142,7 +144,7 @@ class Gpu(TwoNodes):
         row = self.showing("n2", lambda r: r["gpu_count"] == 1, "the driver's GPU")
         self.assertEqual((row["gpu_state"], row["gpu_driver"], row["gpu_cuda"]), ("ok", "550.54.15", "12.4"))
         gpu = row["gpus"][0]
-        self.assertEqual((gpu["uuid"], gpu["health"], gpu["power_w"], gpu["simulated"]), ("GPU-5a3f", "ok", 112, False))
+        self.assertEqual((gpu["uuid"], gpu["health"], gpu["power_w"], gpu["simulated"]), (FIRST, "ok", 112, False))
 
         self.says(SAYS + "0.xid=79\n0.xid_number=1\n")
         row = self.showing("n2", lambda r: r["gpus"][0]["health"] == "failed", "the Xid is seen")
@@ -234,28 +236,28 @@ class Gpu(TwoNodes):
         answer = json.loads(cluster.call("infer"))
         uuid = answer["env"]["SKEP_GPUS"]
         self.assertEqual(answer["env"]["FROM_CDI"], "yes")
-        self.assertEqual(answer["nodes"], ["nvidia0" if uuid == "GPU-5a3f" else "nvidia1", "nvidiactl"])
+        self.assertEqual(answer["nodes"], ["nvidia0" if uuid == FIRST else "nvidia1", "nvidiactl"])
         log = cluster.log("n2")
         self.assertRegex(log, r"GPUs assigned.*hooks_not_run=1")
         self.assertIn("CDI file skipped", log)
 
         self.says(TWO.replace("0.used=1048576", "0.used=9663676416"))
-        first = self.gpus("n2")["GPU-5a3f"]
+        first = self.gpus("n2")[FIRST]
         self.assertEqual(first["dirty"], "")  # An instance holds it, which may use it.
         os.kill(cluster.cell_pid("n2", first["used_by"]), signal.SIGKILL)
-        wait_for(lambda: self.gpus("n2")["GPU-5a3f"]["used_by"] == "", "its instance is gone")
-        wait_for(lambda: self.gpus("n2")["GPU-5a3f"]["dirty"] == "9216 MiB in use, 1 when it was idle", "it is dirty")
+        wait_for(lambda: self.gpus("n2")[FIRST]["used_by"] == "", "its instance is gone")
+        wait_for(lambda: self.gpus("n2")[FIRST]["dirty"] == "9216 MiB in use, 1 when it was idle", "it is dirty")
         wait_for(
             lambda: [w for w in cluster.rows("why", "infer") if "1 with GPUs that are dirty" in w["decision"]], "and nobody gets it"
         )
-        wait_for(lambda: cluster.metric_of("skep_gpu_dirty", 'gpu="GPU-5a3f"', "n2") == 1, "the metric says it")
+        wait_for(lambda: cluster.metric_of("skep_gpu_dirty", f'gpu="{FIRST}"', "n2") == 1, "the metric says it")
         self.ready("infer", 1)
 
         self.says(TWO.replace("0.procs=0", "0.procs=1"))
-        wait_for(lambda: self.gpus("n2")["GPU-5a3f"]["dirty"] == "1 process that is not part of any instance", "somebody holds it")
+        wait_for(lambda: self.gpus("n2")[FIRST]["dirty"] == "1 process that is not part of any instance", "somebody holds it")
         self.says(TWO)
         self.ready("infer", 2)
-        self.assertEqual(self.gpus("n2")["GPU-5a3f"]["dirty"], "")
+        self.assertEqual(self.gpus("n2")[FIRST]["dirty"], "")
 
 
 class NewLeader(TwoNodes):
