@@ -9,6 +9,7 @@ Without steps, it runs all. Each takes less than five minutes. The results of ea
 
 import argparse
 import os
+import shutil
 import signal
 import stat
 import sys
@@ -58,6 +59,8 @@ def parse_arguments():
         parser.error("--rehearse needs --build")
     if os.geteuid() != 0:
         parser.error("run it as root")
+    if not arguments.rehearse and shutil.which("nvidia-smi") is None:
+        parser.error("nvidia-smi is not on PATH: install the NVIDIA driver, or use --rehearse")
     for directory in {*Path(sys.prefix).parents, *Path(sys.base_prefix).parents}:
         if not directory.stat().st_mode & stat.S_IXOTH:
             parser.error(f"ordinary users must be able to run this Python: chmod o+x {directory}")
