@@ -1,5 +1,3 @@
-skep_omit_unwind_tables()
-
 add_subdirectory(load)
 add_subdirectory(image)
 add_subdirectory(exercise/probe)
@@ -335,11 +333,6 @@ skep_library(skep_cli
     vuln/verb_vuln.c
   LINK skep_client skep_load skep_image skep_join skep_audit skep_backup scheduler_backup scheduler_core skep_net skep_proto skep_pki skep_seal skep_config skep_common PkgConfig::libuv PkgConfig::popt
     skep_digest skep_http_certificate skep_manifest_load skep_runner_protocol PkgConfig::jansson m)
-# The commands wait for the cluster, and their loops over bytes are in other libraries. A source's option overrides the project's -O2.
-if(CMAKE_BUILD_TYPE STREQUAL "Release")
-  get_target_property(command_sources skep_cli SOURCES)
-  set_property(SOURCE ${command_sources} APPEND PROPERTY COMPILE_OPTIONS -Os)
-endif()
 
 skep_program(skep SOURCES main.c LINK skep_cli skep_build_stamp)
 add_dependencies(skep skep_probe skep_probe_web)

@@ -1,5 +1,3 @@
-skep_omit_unwind_tables()
-
 add_subdirectory(state)
 add_subdirectory(placement)
 add_subdirectory(core)

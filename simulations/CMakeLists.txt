@@ -1,5 +1,3 @@
-skep_omit_unwind_tables()
-
 # Real libraft under a virtual clock.
 skep_library(sim_raft
   SOURCES
