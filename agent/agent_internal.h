@@ -21,7 +21,7 @@
 #include "agent/instance/gvisor_probe.h"
 #include "agent/instance/instance_table.h"
 #include "agent/instance/instance_usages.h"
-#include "agent/instance/log_server.h"
+#include "agent/instance/log_index.h"
 #include "agent/instance/log_tail.h"
 #include "agent/isolation/isolation_round.h"
 #include "agent/learnt.h"
@@ -85,7 +85,7 @@ struct agent {
     struct learnt learnt;
     struct renewal renewal;
     struct chunk_sources chunks;
-    struct log_server *logs;
+    struct log_index *logs;
     uint64_t retention_ms; /* the setting, as the last leader sent it; 0: the default */
     struct sweeper *sweeper;
     struct node_packages *packages;

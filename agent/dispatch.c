@@ -179,7 +179,7 @@ static void term_path(const struct agent *a, char out[CONFIG_PATH_BYTES_MAX + 8]
     (void)snprintf(out, CONFIG_PATH_BYTES_MAX + 8, "%s/term", a->config->data);
 }
 
-/* For the agent's successor. The term comes first, since older builds read only that. */
+/* For the agent's successor. */
 static void term_write(const struct agent *a, uint64_t term)
 {
     char path[CONFIG_PATH_BYTES_MAX + 8], text[CLUSTER_ID_LINE_BYTES];
@@ -217,7 +217,7 @@ void dispatch_term_heard(struct agent *a, struct agent_core_config *config)
     }
     if (status_is_ok(cluster_id_line_read(line, &a->cluster, &config->term_heard, 1))) {
         config->cluster_heard = &a->cluster;
-    } else {
+    } else { /* Before clusters had IDs, the file held only the term. */
         config->term_heard = strtoull(line, NULL, 10);
     }
 }
@@ -231,9 +231,8 @@ static void cluster_change_log(struct agent *a, const struct cluster_id *to)
     a->cluster_changes = agent_core_cluster_changes(a->core);
 }
 
-static void revoked_agents_close(struct agent *a)
+static void revoked_gateways_close(struct agent *a)
 {
-    snapshot_exchange_revoke(a->exchange);
     if (a->gateways != NULL) {
         gateway_links_revoke(a->gateways);
     }
@@ -263,7 +262,7 @@ static void env_lead(void *data, uint64_t peer, uint64_t term, const struct lead
     }
     a->retention_ms = l->retention_ms;
     uplink_revoke(a->uplink, l->revoked, l->revoked_count);
-    revoked_agents_close(a);
+    revoked_gateways_close(a);
     /* An empty cluster may be an accident: the former cluster's schedulers stay in the list. */
     if (!l->empty || a->cluster_changes == 0) {
         uplink_learn(a->uplink, l->schedulers, l->schedulers_count);
@@ -466,7 +465,7 @@ static void on_peer_close(void *data, uint64_t peer, const char *name)
     struct agent *a = data;
     (void)name;
     agent_core_peer_close(a->core, agent_now_us(), peer);
-    log_server_peer_close(a->logs, peer);
+    log_index_peer_close(a->logs, peer);
     dispatch_arm(a);
 }
 
@@ -555,7 +554,7 @@ static void metrics_query_take(struct agent *a, uint64_t peer, const struct mess
 
 static void logs_take(struct agent *a, uint64_t peer, const struct message *m)
 {
-    log_server_receive(a->logs, peer, m);
+    log_index_receive(a->logs, peer, m);
 }
 
 static void stored_logs_get_take(struct agent *a, uint64_t peer, const struct message *m)
@@ -667,7 +666,7 @@ static void revocation_take(struct agent *a, uint64_t peer, const struct message
 {
     if (is_leaders(a, peer, m)) {
         uplink_revoke_one(a->uplink, m->revocation.text);
-        revoked_agents_close(a);
+        revoked_gateways_close(a);
     }
 }
 

@@ -79,6 +79,7 @@ int builder_main(int argc, char **argv)
     if (builder_installs(builder_own())) {
         return installer_main();
     }
+    /* Without these, a client of release 0.3.0 repeats a run that ends with exit code 2. */
     (void)builder_result_set("reads_preamble", json_true());
     (void)builder_result_set("reads_paths", json_true());
     struct parsed p;

@@ -22,7 +22,6 @@
 #define MARKER_PREFIX "skep-marker-"
 
 enum {
-    RETENTION_VERSION = 5, /* of the cluster, from which on all of this holds */
     RETENTION_MS_MIN = 10 * 1000,
     RETENTION_MS_MAX = 7 * 24 * 3600 * 1000,
     RETENTION_STEPS = 6, /* of a sweep */

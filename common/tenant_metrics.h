@@ -10,7 +10,6 @@
 #include "common/status.h"
 
 enum {
-    TENANT_METRICS_VERSION = 21, /* of the agents that scrape a server */
     TENANT_METRICS_BYTES_MAX = 1 << 20,
     TENANT_METRICS_TIMEOUT_MS = 5000,
 };

@@ -24,8 +24,6 @@ enum builder_kind {
     BUILDER_KINDS,
 };
 
-enum { BUILDER_VERSION = 19, BUILDER_STEPS_VERSION = 20 }; /* of the cluster, and of the agents */
-
 /* A build starts on a small disk, and runs again on a larger one if it must. Each step of the size
  * has its own functions, so that concurrent builds do not resize each other's instances. */
 enum { BUILDER_STEPS = 4 };

@@ -41,7 +41,7 @@ bool cluster_id_conflicts(const struct cluster_id *a, const struct cluster_id *b
     if (cluster_id_is_permanent(a) && cluster_id_is_permanent(b)) {
         return !cluster_id_equal(a, b);
     }
-    /* A log that an older version began cannot belong to a bootstrap that drew an ID. */
+    /* A log that began without an ID cannot belong to a bootstrap that drew an ID. */
     return a->kind == CLUSTER_ID_BOOTSTRAPPED || b->kind == CLUSTER_ID_BOOTSTRAPPED;
 }
 

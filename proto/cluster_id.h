@@ -10,17 +10,16 @@
 
 /* The numbers are sent and stored. */
 enum cluster_id_kind {
-    CLUSTER_ID_NONE = 0,     /* a build without IDs, which may have a log */
+    CLUSTER_ID_NONE = 0,     /* none is stored or named; there may be a log */
     CLUSTER_ID_PROPOSED = 1, /* no command in the log yet; the first leader's ID wins */
     CLUSTER_ID_WAITING = 2,  /* likewise, but a peer has a log: this scheduler does not bootstrap */
-    CLUSTER_ID_UPGRADING = 3,    /* the log of an older version; the leader's ID wins */
-    CLUSTER_ID_UPGRADED = 4,     /* the same after the upgrade was finalized; the ID is permanent */
+    CLUSTER_ID_UPGRADING = 3,    /* a log that was stored without an ID; the leader's ID wins */
+    CLUSTER_ID_UPGRADED = 4,     /* the same after the migration; the ID is permanent */
     CLUSTER_ID_BOOTSTRAPPED = 5, /* drawn at the bootstrap; the ID is permanent */
     CLUSTER_ID_KINDS
 };
 
 enum {
-    CLUSTER_ID_VERSION = 6,     /* from this cluster version on, every member stores the ID */
     CLUSTER_ID_TEXT_BYTES = 80, /* of cluster_id_describe */
     CLUSTER_ID_LINE_BYTES = 128,
     CLUSTER_ID_NUMBERS_MAX = 2,

@@ -18,13 +18,9 @@ enum { EXERCISE_RUN_PREFIX = 'x' };
 #define EXERCISE_PLATFORM_ONLY "passed (platform only)"
 
 enum {
-    EXERCISE_VERSION = 7, /* of the cluster, and of a daemon that takes a `drill` */
     EXERCISE_TARGETS_MAX = 1024,
-    EXERCISE_LEASE_MS = 4000, /* after the last renewal, or the end of the last fault */
-    EXERCISE_RENEW_MS = 1000, /* how often the CLI renews the lease */
-    /* The cluster version with held faults, and with the whole outcome of a run in its record. */
-    EXERCISE_OUTCOME_VERSION = 20,
-    EXERCISE_GATEWAY_VERSION = 21,      /* of the cluster, and of a gateway that takes a `drill` */
+    EXERCISE_LEASE_MS = 4000,           /* after the last renewal, or the end of the last fault */
+    EXERCISE_RENEW_MS = 1000,           /* how often the CLI renews the lease */
     EXERCISE_SUBJECTS_MAX = 1024,       /* that the end of a run names as passed, or as failed */
     EXERCISE_RELEASE_MS = 3000,         /* how long schedulers repeat the end of a held fault */
     DRILL_HOLD_MS_MAX = 5 * 60 * 1000,  /* of the time for which a fault is planned */

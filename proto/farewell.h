@@ -1,6 +1,6 @@
 /* The last message of a scheduler that stops, to a client or skep-web. It says that the calls and
  * spawns that are still unanswered on this connection have had no effect, so that they can go to
- * another scheduler. Older clients overlook it, as the answer to a request that they never made. */
+ * another scheduler. */
 #ifndef PROTO_FAREWELL_H
 #define PROTO_FAREWELL_H
 

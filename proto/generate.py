@@ -28,7 +28,7 @@ SNAPSHOT_TYPES = ("State", "StateJob")
 
 COMMENT = re.compile(r'("[^"\n]*")|//.*')
 OPTION_DECLARATIONS = re.compile(r'^import "google/protobuf/descriptor.proto";|^(enum BytesKind|message Replicated|extend [\w.]+Options) \{[^}]*\}', re.M)
-TYPE_OPTION = re.compile(r'option \(replicated\) = \{since: ([1-9]\d*), (?:feature: "([^"\\]+)", )?fields: (\d+)\};')
+TYPE_OPTION = re.compile(r'option \(replicated\) = \{(?:since: ([1-9]\d*), feature: "([^"\\]+)", )?fields: (\d+)\};')
 FIELD = re.compile(r"((repeated )?(\w+) ([a-z][a-z0-9_]*) = ([1-9]\d*))(?: \[(.+)\])?;")
 FIELD_OPTIONS = re.compile(r'(?:\(bytes_kind\) = (ID|DIGEST), )?(?:\(since\) = ([1-9]\d*), \(feature\) = "([^"\\]+)", )?')
 
@@ -100,7 +100,7 @@ def read(source: str) -> tuple[dict[str, Type], str]:
                 raise SchemaError(line, f"{match[1]} is already declared on line {types[match[1]].line}: choose another name")
             current = types[match[1]] = Type(line, match[1], [], [])
         elif current and not current.version and (match := TYPE_OPTION.fullmatch(text)):
-            current.version, current.original_fields = Version(line, int(match[1]), match[2] or ""), int(match[3])
+            current.version, current.original_fields = Version(line, int(match[1] or 1), match[2] or ""), int(match[3])
             text = ""
         elif current and (match := FIELD.fullmatch(text)):
             (current.bodies if in_oneof else current.fields).append(read_field(line, match))
@@ -149,33 +149,31 @@ def check_structure(owner: Type, types: dict[str, Type]) -> None:
             raise SchemaError(body.line, "a body is a message of this file, named after it and without options: write `SomeType some_type = N;`")
 
 
-def check_version(version: Version, lowest: int, latest: int) -> None:
+def check_version(version: Version, above: int, latest: int) -> None:
     if version.since > latest:
         raise SchemaError(version.line, f"version {version.since} is above VERSION_LATEST, which is {latest}: raise VERSION_LATEST in proto/version.h")
-    if version.since < lowest:
-        raise SchemaError(version.line, f"a later field of this type has at least version {lowest}: give the version that adds the field")
-    if version.since > 1 and not version.feature:
-        raise SchemaError(version.line, 'the type has no name for users: add `feature: "NAME", ` after `since`')
+    if version.since <= above:
+        raise SchemaError(version.line, f"each cluster with this type has version {version.since}: remove `since` and `feature`, and count every field without a version in `fields`")
 
 
-def check_replicated(owner: Type, latest: int) -> None:
-    advice = "where N is VERSION_LATEST of proto/version.h, raised for this change"
+def check_replicated(owner: Type, oldest: int, latest: int) -> None:
+    advice = "where N is VERSION_LATEST of proto/version.h"
     if not owner.version:
         raise SchemaError(owner.line, f"{owner.name} is replicated and has no version: "
                           f'add `option (replicated) = {{since: N, feature: "NAME", fields: {len(owner.fields)}}};`, {advice}')
-    check_version(owner.version, 1, latest)
+    if owner.version.feature:
+        check_version(owner.version, oldest, latest)
     for field in owner.fields:
-        if field.number <= owner.original_fields:
-            continue
-        if not field.kind and not field.repeated:
+        if field.version and not field.kind and not field.repeated:
             raise SchemaError(field.line, f"{owner.name}.{field.name} would be required, and older data lacks it: make it repeated, with at most one entry")
-        if not field.version:
-            raise SchemaError(field.line, f'{owner.name}.{field.name} is replicated and has no version: add `[(since) = N, (feature) = "NAME"]`, {advice}')
-        check_version(field.version, max(2, owner.version.since), latest)
-    # A gap would let a later field pass as an original one.
-    missing = set(range(1, owner.original_fields + 1)) - {field.number for field in owner.fields if not field.version}
-    if missing:
-        raise SchemaError(owner.version.line, f"{owner.name} began with the fields 1 to {owner.original_fields}: declare field {min(missing)}, without (since)")
+        if field.version:
+            check_version(field.version, max(oldest, owner.version.since), latest)
+    plain = [field for field in owner.fields if not field.version]
+    if len(plain) > owner.original_fields:
+        raise SchemaError(plain[-1].line, f'a new field of {owner.name} is replicated and has no version: add `[(since) = N, (feature) = "NAME"]`, {advice}')
+    # A gap would let a later field pass without a version.
+    if len(plain) < owner.original_fields:
+        raise SchemaError(owner.version.line, f"{owner.name} has had {owner.original_fields} fields without a version: stored data needs all of them")
 
 
 def check_unreplicated(owner: Type) -> None:
@@ -211,7 +209,7 @@ def since_macros(replicated: list[Type]) -> Iterator[str]:
     yield macro("SINCE_FIELDS(F, L)", (f"F({kind}, {rest})" if kind else f"L({rest})" for kind, rest in later))
 
 
-def headers(types: dict[str, Type], latest: int) -> dict[str, str]:
+def headers(types: dict[str, Type], oldest: int, latest: int) -> dict[str, str]:
     """Checks the types, and returns the content of each macro header by its name."""
     for each in types.values():
         check_structure(each, types)
@@ -219,7 +217,7 @@ def headers(types: dict[str, Type], latest: int) -> dict[str, str]:
     replicated = with_nested(types, [*SNAPSHOT_TYPES, *commands])
     for each in types.values():
         if each.name in replicated:
-            check_replicated(each, latest)
+            check_replicated(each, oldest, latest)
         else:
             check_unreplicated(each)
     return {"skep.rows.h": header(row_macros(types, messages, commands)), "skep.since.h": header(since_macros([types[name] for name in replicated]))}
@@ -238,12 +236,12 @@ def main() -> None:
     if len(sys.argv) != 5:
         sys.exit("usage: generate.py SKEP_PROTO VERSION_H PROTOC_C DIRECTORY")
     schema, version_h, protoc, directory = sys.argv[1:]
-    latest = re.search(r"^enum \{ VERSION_LATEST = (\d+) \};$", Path(version_h).read_text(encoding="utf-8"), re.M)
-    if not latest:
-        sys.exit(f"{version_h}: error: the line `enum {{ VERSION_LATEST = N }};` is missing")
+    versions = re.search(r"^enum \{ VERSION_OLDEST = (\d+), VERSION_LATEST = (\d+) \};$", Path(version_h).read_text(encoding="utf-8"), re.M)
+    if not versions:
+        sys.exit(f"{version_h}: error: the line `enum {{ VERSION_OLDEST = N, VERSION_LATEST = N }};` is missing")
     try:
         types, plain = read(Path(schema).read_text(encoding="utf-8"))
-        files = headers(types, int(latest[1])) | run_protoc(protoc, plain)
+        files = headers(types, int(versions[1]), int(versions[2])) | run_protoc(protoc, plain)
     except SchemaError as error:
         sys.exit(f"{schema}:{error}")
     Path(directory).mkdir(parents=True, exist_ok=True)

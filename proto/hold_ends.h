@@ -7,16 +7,13 @@
 
 /* The numbers are stored and sent. */
 enum hold_end {
-    HOLD_END_OTHER,   /* also any end that an older agent or cluster version has recorded */
+    HOLD_END_OTHER,   /* also any end that was recorded before cluster version 21 */
     HOLD_END_TIMEOUT, /* with the status TIMEOUT */
     HOLD_END_IDLE,    /* with the status TIMEOUT */
     HOLD_END_EXIT,    /* of the entry point, which its runner or a client has seen */
 };
 
-enum {
-    HOLD_END_VERSION = 21, /* of the cluster */
-    HOLD_EXIT_CODE_MAX = 255,
-};
+enum { HOLD_EXIT_CODE_MAX = 255 };
 
 /* Empty for HOLD_END_OTHER, and for a cause of a later version. */
 static inline const char *hold_end_name(unsigned end)

@@ -8,7 +8,6 @@
 #include "proto/message.h"
 
 enum {
-    HOLD_LABELS_VERSION = 21,  /* of the cluster */
     HOLD_NAME_BYTES_MAX = 128, /* also of the application */
     HOLD_TAGS_BYTES_MAX = 4096,
 };

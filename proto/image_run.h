@@ -8,8 +8,7 @@
 #include "proto/message.h"
 
 enum {
-    IMAGE_RUN_VERSION = 20,   /* of the cluster */
-    IMAGE_ENV_MANY_MAX = 192, /* replaces IMAGE_ENV_MAX from that version on */
+    IMAGE_ENV_MANY_MAX = 192, /* replaces IMAGE_ENV_MAX since cluster version 20 */
     IMAGE_ID_MAX = 65535,
     IMAGE_ID_NOBODY = 65534,
     IMAGE_RUN_LIST_MAX = 64, /* of groups, of ports and of volumes */

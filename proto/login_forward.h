@@ -7,6 +7,4 @@
 /* As the name of both requests: the provider returns to the dashboard, and not to 127.0.0.1. */
 #define LOGIN_TO_DASHBOARD "dashboard"
 
-enum { LOGIN_FORWARD_VERSION = 15 };
-
 #endif

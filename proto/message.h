@@ -91,7 +91,7 @@ enum instance_state {
 
 /* Where a starting instance is in its node's line of starts, in instance_report.turn. */
 enum instance_turn {
-    TURN_RUNS = 0,     /* or it has not reached the line; older agents always say this */
+    TURN_RUNS = 0,     /* or it has not reached the line */
     TURN_WAITS = 1,    /* until fewer instances start */
     TURN_RETURNED = 2, /* it goes on starting, but sleeps or takes long, and others may start */
 };

@@ -1,6 +1,6 @@
-/* Which cluster version reads a command, or a part of the replicated state: the lowest that has
- * everything in it, by the options in skep.proto. A field at its default value is not in the
- * encoded bytes, and needs nothing.
+/* Which cluster version reads a command, or a part of the replicated state, by the options in
+ * skep.proto. What VERSION_OLDEST has needs version 1, since older logs hold it too. A field at its
+ * default value is not in the encoded bytes, and needs nothing.
  *
  * Thread: any; no shared state. */
 #ifndef PROTO_NEED_H

@@ -16,8 +16,6 @@
 enum {
     NESTED_DEPTH_MAX = 8, /* ancestors of an invocation */
     NESTED_ORIGIN_BYTES_MAX = 160,
-    NESTED_WITHOUT_PARENT_VERSION = 13,
-    NESTED_ROUTED_VERSION = 20, /* streams, HTTP requests, and calls through gateways */
     /* open requests of one attempt */
     NESTED_PARENT_REQUESTS_MAX = 1024,
     /* unfinished spawned children: of one parent, and by share.h of one namespace's functions */

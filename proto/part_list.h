@@ -13,7 +13,6 @@
 #include "proto/message.h"
 
 enum {
-    PART_LIST_VERSION = 9, /* of the cluster, and of agents that take parts */
     PART_BYTES = PAYLOAD_BYTES_MAX,
     PART_LIST_ENTRIES_MAX = 256,
     PART_LIST_ENTRY_BYTES = DIGEST_BYTES + 4,

@@ -6,7 +6,6 @@
 #define PROTO_PREFETCH_H
 
 enum {
-    PREFETCH_VERSION = 21,
     PREFETCH_HOLD_MS_MAX = 60 * 1000, /* It outlasts the election of another leader. */
     PREFETCH_WHY_BYTES = 160,
 };

@@ -9,7 +9,6 @@
 #define OFFLINE_SETTING "calls.offline_for"
 
 enum {
-    ROUTED_VERSION = 16,
     ROUTED_GATEWAYS_MAX = 32, /* that route; further gateways relay through the leader */
     ROUTE_INSTANCES_MAX = 64,
     ROUTED_NEWS_MS = 100, /* between two messages of the leader to a gateway */

@@ -18,7 +18,6 @@
 #define SANDBOX_LINK_REFUSAL "this link has expired or is not valid, or its sandbox has ended"
 
 enum {
-    SANDBOX_LINK_VERSION = 20,
     SANDBOX_LINK_BYTES = 160, /* with the NUL */
     SANDBOX_SIGNATURE_BYTES = 16,
     /* A larger body is an upload, so that requests cannot fill the memory of the runner. */

@@ -14,8 +14,6 @@
 #include <stdint.h>
 
 enum {
-    SAVE_VERSION = 20,        /* of the cluster, and of the agents */
-    SAVE_EXPIRY_VERSION = 21, /* of the cluster */
     SAVE_ID_BYTES_MAX = 64,
     SAVE_WAIT_MS_MAX = 20 * 1000,
     SAVE_ABANDONED_MS = 60 * 1000, /* without a request, a save is canceled */

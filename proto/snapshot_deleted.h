@@ -1,5 +1,5 @@
-/* How an agent lists a snapshot that it has deleted. Agents of earlier versions have no other way
- * to say so, which makes these bytes part of the protocol: never reword them.
+/* How an agent lists a snapshot that it has deleted. The leader compares the text, which makes it
+ * part of the protocol: never reword it.
  *
  * Thread: any; no state. */
 #ifndef PROTO_SNAPSHOT_DELETED_H

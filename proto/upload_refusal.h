@@ -1,5 +1,4 @@
-/* A leader that lacks uploaded chunks refuses with CONFLICT and a code in the reply's detail. Older
- * leaders and clients know only the beginning of the message, so never reword it.
+/* A leader that lacks uploaded chunks refuses with CONFLICT and a code in the reply's detail.
  *
  * Thread: any; no state. */
 #ifndef PROTO_UPLOAD_REFUSAL_H
@@ -10,15 +9,13 @@
 #include <string.h>
 
 #define UPLOAD_INCOMPLETE_DETAIL "upload_incomplete"
-#define UPLOAD_INCOMPLETE_PREFIX "not all chunks of the "
-#define UPLOAD_INCOMPLETE(what) UPLOAD_INCOMPLETE_PREFIX what " have been uploaded"
+#define UPLOAD_INCOMPLETE(what) "not all chunks of the " what " have been uploaded"
 
 static inline bool upload_is_incomplete(const struct message *m)
 {
-    static const char code[] = UPLOAD_INCOMPLETE_DETAIL, prefix[] = UPLOAD_INCOMPLETE_PREFIX;
+    static const char code[] = UPLOAD_INCOMPLETE_DETAIL;
     return m->type == MESSAGE_REPLY && m->reply.code == STATUS_CONFLICT &&
-           (bytes_equal(m->reply.detail, bytes_of(code, strlen(code))) ||
-            strncmp(m->reply.message, prefix, strlen(prefix)) == 0);
+           bytes_equal(m->reply.detail, bytes_of(code, strlen(code)));
 }
 
 #endif

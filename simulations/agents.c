@@ -131,13 +131,8 @@ bool agent_exits(struct agent *a)
 
 static bool send_as_is(struct agent *a, uint64_t peer, const struct message *m)
 {
-    const struct contention *c = a->world->contention;
-    struct message sent = *m;
-    if (m->type == MESSAGE_NODE_REGISTER && c != NULL && a->number < c->nodes_count) {
-        sent.node_register.idle_frees_cpu = !c->nodes[a->number].legacy;
-    }
     a->encode.size = 0;
-    struct status encoded = message_encode(&sent, &a->encode);
+    struct status encoded = message_encode(m, &a->encode);
     CHECK(status_is_ok(encoded));
     return network_send(a->world->network, peer, bytes_of(a->encode.data, a->encode.size));
 }
@@ -305,7 +300,7 @@ static void on_opened(void *data, uint64_t handle, struct endpoint *peer)
                                ? agent_core_gateway_open(a->core, handle)
                                : agent_core_peer_open(a->core, now_of(a), handle);
     CHECK(status_is_ok(opened));
-    if (a->world->gateways != NULL && peer->role != ROLE_WEB) {
+    if (peer->role != ROLE_WEB) {
         agent_core_peer_version(a->core, handle, VERSION_LATEST);
     }
     arm(a);

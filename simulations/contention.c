@@ -36,11 +36,9 @@ static void nodes_draw(struct world *w, struct contention *c)
     for (struct contention_node *n = c->nodes; n < c->nodes + c->nodes_count; n++) {
         n->cpus = 2 * between(w, 1, c->nodes_count == 1 ? 4 : 3);
         n->gpus = n == c->nodes || one_in(w, 3) ? c->gpus : 0;
-        n->legacy = one_in(w, 5);
         c->cpus += n->cpus;
         c->node_cpus_max = n->cpus > c->node_cpus_max ? n->cpus : c->node_cpus_max;
-        world_trace(w, "%s has %u CPUs and %u GPUs%s", nodes[n - c->nodes], n->cpus, n->gpus,
-                    n->legacy ? ", and a legacy agent" : "");
+        world_trace(w, "%s has %u CPUs and %u GPUs", nodes[n - c->nodes], n->cpus, n->gpus);
     }
 }
 

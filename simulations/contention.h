@@ -32,7 +32,6 @@ struct contention {
     uint64_t origin_us;
     struct contention_node {
         uint32_t cpus, gpus;
-        bool legacy; /* The leader takes its agent for one that counts the CPU of idle instances. */
     } nodes[LOAD_NODES_MAX];
     uint32_t nodes_count, namespaces, cpus, node_cpus_max, gpus;
     uint32_t version; /* of the last deploy */

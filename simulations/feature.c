@@ -128,8 +128,8 @@ static const struct row {
     [FEATURE_MANIFESTS] = {"manifests", "good and bad versions of a whole manifest are released",
                            LOSSY, 500, .needs = TREES, .refines = true,
                            .shape = {.load_seconds = 300}, .plan = manifests_plan},
-    [FEATURE_UPGRADE] = {"upgrade", "schedulers of version 1 are upgraded and rolled back", FAULT,
-                         100,
+    [FEATURE_UPGRADE] = {"upgrade", "schedulers of the last release are upgraded and rolled back",
+                         FAULT, 100,
                          .excludes = F(GATEWAYS) | MEMBERSHIP | F(ACCESS) | F(AUDIT) | F(CANARIES) |
                                      F(ADMIN) | F(PAYLOADS) | F(BROKEN_DEPLOYS),
                          .shape = {.seconds = 24}, .plan = versions_plan},

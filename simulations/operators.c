@@ -174,9 +174,7 @@ static void try_deploy(struct operators *o, struct scheduler *leader)
 {
     /* As the gate answers, which this deploy does not pass: a cluster with functions is not
      * founded. */
-    if (core_access_mode(leader->core) != core_catalog(leader->core)->access.mode ||
-        (world_has(o->world, FEATURE_HOLDS) &&
-         core_cluster_version(leader->core) < VERSION_LATEST)) {
+    if (core_access_mode(leader->core) != core_catalog(leader->core)->access.mode) {
         step_answered(o, STATUS_NOT_LEADER, "the cluster is being founded", 0);
         return;
     }

@@ -3,6 +3,7 @@
 #include "proto/need.h"
 #include "proto/nested.h"
 #include "proto/version.h"
+#include "scheduler/core/model/migration.h"
 #include "simulations/backups.h"
 #include "simulations/canaries.h"
 #include "simulations/checks.h"
@@ -27,6 +28,7 @@ enum { ELECTION_TIMEOUT_MS = 300, HEARTBEAT_MS = 30, SNAPSHOT_TRAILING = 32, TEL
 enum { SLOW_ELECTION_TIMEOUT_MS = 500, SLOW_HEARTBEAT_MS = 125, SLOW_TICK_MS = 50 };
 enum { VERY_SLOW_ELECTION_TIMEOUT_MS = 1000, VERY_SLOW_TICK_MS = 250 };
 enum { REDIAL_MS = 40 };
+enum { MIGRATION_TICKET = 0 }; /* The core's tickets begin at 1. */
 
 static const struct replica_config replica_defaults = {.election_timeout_ms = ELECTION_TIMEOUT_MS,
                                                        .heartbeat_ms = HEARTBEAT_MS,
@@ -189,12 +191,6 @@ static void on_apply(void *data, uint64_t index, uint64_t term, struct bytes byt
     checks_applied(s->world->checks, s->name, index, catalog_digest(core_catalog(s->core)));
 }
 
-static void on_proposed(void *data, uint64_t ticket, struct status status, uint64_t index)
-{
-    struct scheduler *s = data;
-    core_proposed(s->core, scheduler_time(s), ticket, status, index);
-}
-
 static void ignore_outcome(void *data, struct status status, const char *message, uint64_t index)
 {
     (void)data;
@@ -217,12 +213,16 @@ static void record(struct scheduler *s, const struct scheduler *whom)
     core_submit(s->core, scheduler_time(s), &cmd, ignore_outcome, NULL);
 }
 
-static void on_role(void *data, const struct replica_status *st)
+/* The core hears that it leads only after a migration that is due. */
+static void role_tell(struct scheduler *s, const struct replica_status *st)
 {
-    struct scheduler *s = data;
     struct world *w = s->world;
     struct schedulers *all = w->schedulers;
-    if (s->unreadable) {
+    struct command migration;
+    s->awaits_migration = st->leader && migration_is_due(s->core, scheduler_time(s), &migration);
+    if (s->awaits_migration) {
+        s->migration_busy =
+            s->migration_busy || status_is_ok(env_propose(s, MIGRATION_TICKET, &migration));
         return;
     }
     uint64_t leader_id = st->leader ? s->id : st->leader_id;
@@ -231,7 +231,6 @@ static void on_role(void *data, const struct replica_status *st)
     world_trace(w, "%s %s in term %llu, leader %s", s->name, st->leader ? "leads" : "follows",
                 (unsigned long long)st->term, name);
     if (st->leader) {
-        checks_leads(w->checks, s->number, st->term);
         fairness_leads(s);
         world_disturb(w);
     }
@@ -240,6 +239,40 @@ static void on_role(void *data, const struct replica_status *st)
     versions_tell(s);
     for (uint32_t i = 0; st->leader && i < all->count; i++) {
         record(s, &all->each[i]);
+    }
+}
+
+static void migration_continue(struct scheduler *s)
+{
+    if (s->awaits_migration && !s->unreadable) {
+        const struct replica_status st = replica_status(s->replica);
+        role_tell(s, &st);
+    }
+}
+
+static void on_role(void *data, const struct replica_status *st)
+{
+    struct scheduler *s = data;
+    if (s->unreadable) {
+        return;
+    }
+    if (st->leader) {
+        checks_leads(s->world->checks, s->number, st->term);
+    }
+    role_tell(s, st);
+}
+
+static void on_proposed(void *data, uint64_t ticket, struct status status, uint64_t index)
+{
+    struct scheduler *s = data;
+    struct command migration;
+    if (ticket != MIGRATION_TICKET) {
+        core_proposed(s->core, scheduler_time(s), ticket, status, index);
+        return;
+    }
+    s->migration_busy = false;
+    if (s->endpoint->up && !migration_is_due(s->core, scheduler_time(s), &migration)) {
+        migration_continue(s);
     }
 }
 
@@ -465,6 +498,7 @@ static void on_tick(struct world *w, void *data, uint64_t epoch)
                              : world_is_slow(w)    ? SLOW_TICK_MS
                                                    : CORE_TICK_MS;
     if (s->ticks++ % (TELL_MS / tick_ms) == 0) {
+        migration_continue(s);
         versions_tell(s);
         replacements_tick(s);
     }
@@ -492,7 +526,7 @@ void scheduler_start(struct scheduler *s)
     s->clock_rate_ppm = world_below(w, 300);
     s->applied = 0;
     s->member = true;
-    s->unreadable = false;
+    s->unreadable = s->awaits_migration = s->migration_busy = false;
     memset(s->heard, 0, sizeof s->heard);
     memset(s->consoles, 0, sizeof s->consoles);
     world_trace(w, "%s starts", s->name);
@@ -612,7 +646,7 @@ struct schedulers *schedulers_new(struct world *w, uint32_t founders, uint32_t s
         s->world = w;
         s->number = i;
         s->id = i + 1;
-        s->reads = world_has(w, FEATURE_UPGRADE) ? 1 : VERSION_LATEST;
+        s->reads = world_has(w, FEATURE_UPGRADE) ? VERSION_OLDEST : VERSION_LATEST;
         s->clock_ahead_ms = (int64_t)world_below(w, 1000);
         (void)snprintf(s->name, sizeof s->name, "s%u", i + 1);
         (void)snprintf(s->address, sizeof s->address, "s%u:7000", i + 1);

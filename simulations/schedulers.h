@@ -41,11 +41,12 @@ struct scheduler {
     uint64_t links[SCHEDULERS_MAX]; /* connections to the others, 0: none */
     /* after such a connection closes, packets are lost until then */
     uint64_t redial_us[SCHEDULERS_MAX];
-    uint64_t pinned; /* the digest of the state that is being stored */
-    bool member;     /* of the cluster, or about to be */
-    uint32_t reads;  /* its program's highest version */
-    bool returned;   /* its program is earlier than what the cluster writes */
-    bool unreadable; /* it has met something that it cannot read, and stops */
+    uint64_t pinned;                       /* the digest of the state that is being stored */
+    bool member;                           /* of the cluster, or about to be */
+    uint32_t reads;                        /* its program's highest version */
+    bool returned;                         /* its program is earlier than what the cluster writes */
+    bool unreadable;                       /* it has met something that it cannot read, and stops */
+    bool awaits_migration, migration_busy; /* as in scheduler/server */
     struct heard_scheduler heard[SCHEDULERS_MAX];
     struct member_storage reports[SCHEDULERS_MAX]; /* replacements.h, like the next two */
     uint64_t full_free_bytes;                      /* of a full disk; 0: the disk has space */

@@ -80,11 +80,11 @@ void versions_plan(struct world *w)
     operators_setting(o, now, "cluster.finalize_after", by_itself ? "1s" : "0s");
     operators_replace(o, now + part, first, VERSION_LATEST);
     operators_replace(o, now + 2 * part, second, VERSION_LATEST);
-    operators_replace(o, now + 3 * part, second, 1);
+    operators_replace(o, now + 3 * part, second, VERSION_OLDEST);
     for (uint32_t i = 1; i < count; i++) {
         operators_replace(o, now + (3 + i) * part, (first + i) % count, VERSION_LATEST);
     }
     operators_finalize(o, now + 7 * part, by_itself);
-    operators_replace(o, now + 8 * part, second, 1);
+    operators_replace(o, now + 8 * part, second, VERSION_OLDEST);
     operators_replace(o, now + 9 * part, second, VERSION_LATEST);
 }

@@ -8,7 +8,6 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fts.h>
-#include <ftw.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -17,7 +16,7 @@
 
 #define DIGEST_ATTRIBUTE "user.skep-tree"
 
-enum { PIECE_BYTES = 16 << 10, MODE_WRITABLE = 0755, OPEN_DIRECTORIES_MAX = 16 };
+enum { PIECE_BYTES = 16 << 10, MODE_WRITABLE = 0755 };
 
 /* ---- The digest of unpacked files ---- */
 
@@ -82,36 +81,18 @@ static void digest_record(const char *directory)
     }
 }
 
-static int write_bit_add(const char *path, const struct stat *st, int type, struct FTW *at)
-{
-    (void)at;
-    return type == FTW_F || type == FTW_DP ? chmod(path, (st->st_mode & ACCESSPERMS) | S_IWUSR) : 0;
-}
-
-/* Older agents unpacked code without write permission, which a function's copies inherit. The top
- * directory changes last, so it shows whether the work is done. */
-static bool modes_update(const char *directory)
-{
-    struct stat st;
-    return lstat(directory, &st) == 0 && (st.st_mode & S_IWUSR) == 0 &&
-           nftw(directory, write_bit_add, OPEN_DIRECTORIES_MAX, FTW_PHYS | FTW_DEPTH) == 0;
-}
-
 struct status code_repair_verify(const char *directory)
 {
     struct digest recorded, found;
-    if (getxattr(directory, DIGEST_ATTRIBUTE, recorded.v, sizeof recorded.v) != DIGEST_BYTES) {
-        (void)modes_update(directory);
+    struct stat st;
+    /* Releases before 0.3.0 unpacked code without write permission, which a function's copies would
+     * inherit. */
+    if (lstat(directory, &st) != 0 || (st.st_mode & S_IWUSR) == 0 ||
+        getxattr(directory, DIGEST_ATTRIBUTE, recorded.v, sizeof recorded.v) != DIGEST_BYTES ||
+        !tree_hash(directory, &found)) {
         return status_of(STATUS_UNKNOWN);
     }
-    if (!tree_hash(directory, &found)) {
-        return status_of(STATUS_UNKNOWN);
-    }
-    const bool intact = digest_compare(&recorded, &found) == 0;
-    if (modes_update(directory) && intact) {
-        digest_record(directory);
-    }
-    return status_of(intact ? STATUS_OK : STATUS_CORRUPT);
+    return status_of(digest_compare(&recorded, &found) == 0 ? STATUS_OK : STATUS_CORRUPT);
 }
 
 /* ---- Repairs ---- */

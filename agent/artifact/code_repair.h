@@ -12,8 +12,8 @@
 NODISCARD struct status code_repair_unpack(package_read_fn read, void *data, const char *directory,
                                            struct errmsg *msg);
 /* Compares the files with the digest that the unpacking has recorded in an extended attribute.
- * Code that an older agent has unpacked gets the current modes.
- * CORRUPT; UNKNOWN if there is no record, or the files cannot be read. */
+ * CORRUPT; UNKNOWN if there is no record, the directory is read-only, or the files cannot be
+ * read. */
 NODISCARD struct status code_repair_verify(const char *directory);
 
 #endif

@@ -3,9 +3,9 @@
  *     the lists of chunks, over the schedulers' links -> the chunks, over lanes (image_pull.h)
  *     -> those that no lane has given, over the links -> the file gets its name
  *
- * Each chunk is verified by the lists, and each list by a digest from the leader. The links serve
- * schedulers that are too old for lanes, and a request on a link has a damaged chunk repaired. A
- * chunk that one scheduler does not give is asked of another scheduler.
+ * Each chunk is verified by the lists, and each list by a digest from the leader. A request on a
+ * link has a damaged chunk repaired. A chunk that one scheduler does not give is asked of another
+ * scheduler.
  *
  * Thread: the loop's. The pull has a thread of its own; other file work runs on libuv's pool. */
 #ifndef AGENT_ARTIFACT_IMAGE_FETCH_H

@@ -3,7 +3,6 @@
  *     DATA/images/DIGEST.part     being fetched, or to be checked before it is used again
  *     DATA/images/DIGEST.erofs    complete, and checked before it got this name
  *     DATA/images/DIGEST.chunks   see image_sharing.h
- *     DATA/images/DIGEST.gone     evicted by an older agent; removed when the store opens
  *     DATA/images/DIGEST.mnt/     where it is mounted, read-only, nodev, nosuid; one mount an image
  *     DATA/images/DIGEST.copied   DIGEST.mnt is a complete unpacked copy, which serves as the mount
  *     DATA/images/DIGEST.links/   temporary names, while it is unpacked

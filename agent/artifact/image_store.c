@@ -540,10 +540,6 @@ static struct status name_take(struct image_store *s, const char *name, struct e
     char path[IMAGE_STORE_PATH_BYTES];
     struct digest id;
     struct stat st;
-    if (image_file_name_is(name, "gone", &id)) {
-        image_file_path(s->folder, &id, "gone", path);
-        (void)unlink(path);
-    }
     if (image_file_name_is(name, "mnt", &id) && !image_file_mounted(s->folder, &id)) {
         (void)!status_is_ok(image_file_unmount(s->folder, &id, NULL)); /* an unfinished copy */
     }

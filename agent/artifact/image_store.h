@@ -92,7 +92,7 @@ void image_store_move(struct image_store *s, const char *directory);
 void image_store_root(const struct image_store *s, const struct digest *image,
                       char out[IMAGE_STORE_PATH_BYTES]);
 
-/* Whether other agents can have the image from here, by image_file_read in image_store_folder. */
+/* Whether the image's file is complete, for image_file_read in image_store_folder. */
 bool image_store_has(const struct image_store *s, const struct digest *image);
 const char *image_store_folder(const struct image_store *s);
 /* Serves the store's images on lanes. Close those lanes before the store. */

@@ -136,7 +136,8 @@ void agent_core_entry_exited(struct agent_core *c, struct id128 instance, uint32
     if (a == NULL || !status_is_ok(buffer_append(&a->exit_output, output.data, output.size))) {
         return; /* Without memory, the output stays in the instance for a client to read. */
     }
-    char text[VERDICT_BYTES]; /* Clients of release 0.2.0 read the code from this text. */
+    /* The library in a stored revision of release 0.2.0 reads the code from this text. */
+    char text[VERDICT_BYTES];
     (void)snprintf(text, sizeof text, "canceled: its entry point exited with %u", code);
     a->exit_code = code;
     core_hold_end(c, a, STATUS_CANCELED, HOLD_END_EXIT, text);

@@ -223,9 +223,7 @@ struct agent_core {
     uint64_t gpu_changes;
     struct core_request *requests;
     uint64_t request_last;
-    bool leader_takes_parts;
-    bool leader_takes_nested;
-    uint32_t leader_version;
+    uint32_t leader_version;  /* which builders are told */
     uint64_t leader_since_us; /* when this connection became that of the leader of this term */
     struct stopped_calls stopped;
     struct agent_core_stats stats;

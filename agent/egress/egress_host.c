@@ -404,20 +404,8 @@ void egress_host_each(const struct egress_host *h, void (*fn)(void *arg, const c
     (void)closedir(dir);
 }
 
-/* Agents of before turned ip_forward on for their cells, and left a note of it. */
-static void old_forwarding_end(const struct egress_host *h)
-{
-    char path[EGRESS_PATH_BYTES_MAX];
-    struct errmsg msg = {""};
-    egress_path_of(h, "ip_forward", "", path);
-    if (unlink(path) == 0 && !status_is_ok(forwarding_end_for_all(&msg))) {
-        LOG_WARN("cannot turn IP forwarding off again", LOG_STR("why", msg.text));
-    }
-}
-
 struct status egress_host_adopt(struct egress_host *h, struct errmsg *msg)
 {
-    old_forwarding_end(h);
     h->has_table = true; /* to be looked after, whatever fails here */
     TRY(egress_table_make(h, msg));
     connections_judge(h);

@@ -76,8 +76,3 @@ struct status forwarding_links_off(struct errmsg *msg)
     TRY(links_forward("0", msg));
     return setting_put(LINKS4_NEW, "0", msg);
 }
-
-struct status forwarding_end_for_all(struct errmsg *msg)
-{
-    return setting_put(FORWARD4, "0", msg);
-}

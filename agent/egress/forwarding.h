@@ -19,7 +19,4 @@ NODISCARD struct status forwarding_links_on(struct errmsg *msg);
 /* Takes that back, unless ip_forward is set. IO, DENIED. */
 NODISCARD struct status forwarding_links_off(struct errmsg *msg);
 
-/* Sets ip_forward to 0. IO, DENIED. */
-NODISCARD struct status forwarding_end_for_all(struct errmsg *msg);
-
 #endif

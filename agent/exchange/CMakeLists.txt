@@ -1,7 +1,6 @@
 # Agents fetch images and memory snapshots from each other.
 skep_library(agent_exchange
   SOURCES
-    agent_link.c
     chunk_sources.c
     peer_lanes.c
     snapshot_exchange.c

@@ -1,11 +1,8 @@
 /* The port on which other agents fetch memory snapshots and images. They use lanes (peer_lanes.h),
- * and so does this agent's snapshot_fetcher. An agent that is too old for lanes uses a link:
+ * and so does this agent's snapshot_fetcher.
  *
- *     it connects -> hellos -> it asks for pieces of a snapshot, one question at a time, or for a
- *         few chunks of an image that is complete here -> read on the thread pool -> sent
- *
- * Both ends have certificates of role agent, of this cluster, that are not revoked. Nobody may ask
- * for anything else: whoever tries is logged and disconnected.
+ * Both ends have certificates of role agent, of this cluster, that are not revoked. The port serves
+ * no links: whoever opens one is logged and disconnected.
  *
  * Thread: the loop's. */
 #ifndef AGENT_EXCHANGE_SNAPSHOT_EXCHANGE_H
@@ -17,21 +14,13 @@
 
 #include <uv.h>
 
-enum {
-    SNAPSHOT_EXCHANGE_AGENTS_MAX = 32,       /* links of other agents */
-    SNAPSHOT_EXCHANGE_LINKS_MAX = 2,         /* of each: for a snapshot, and for an image */
-    SNAPSHOT_EXCHANGE_IDLE_MS = 30 * 1000,   /* until a connection without questions is closed */
-    SNAPSHOT_EXCHANGE_CHUNKS_MAX = 16,       /* of a snapshot, in one answer */
-    SNAPSHOT_MANIFEST_PIECE_BYTES = 4 << 20, /* at most in one answer */
-};
-
 struct snapshot_exchange;
 struct image_store;
 struct tls_identity;
 
 struct snapshot_exchange_env {
     void *data;
-    /* Whether that certificate, or its owner, is revoked. */
+    /* Whether that certificate, or its owner, is revoked. Open lanes are judged again and again. */
     bool (*revoked)(void *data, const struct identity *peer);
     /* Called when a snapshot does not come after snapshot_exchange_expects: it can be made here. */
     void (*missed)(void *data, const struct start *s);
@@ -66,11 +55,7 @@ void snapshot_exchange_advertise(struct snapshot_exchange *x, const char *addres
 void snapshot_exchange_consider(struct snapshot_exchange *x, const struct start *s);
 bool snapshot_exchange_expects(struct snapshot_exchange *x, const struct digest *revision);
 
-/* Closes live connections whose peer has been revoked. */
-void snapshot_exchange_revoke(struct snapshot_exchange *x);
 NODISCARD struct status snapshot_exchange_renew(struct snapshot_exchange *x,
                                                 const struct tls_identity *own, struct errmsg *msg);
-/* Closes idle connections. Call it about once a second. */
-void snapshot_exchange_tick(struct snapshot_exchange *x);
 
 #endif

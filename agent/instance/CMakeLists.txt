@@ -42,7 +42,6 @@ skep_library(agent_instance
     log_index.c
     log_keys.c
     log_select.c
-    log_server.c
     log_spans.c
     log_tail.c
     packet_batch.c

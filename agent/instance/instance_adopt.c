@@ -116,18 +116,6 @@ static struct status parts_hold(struct instance *i, struct errmsg *msg)
     return status_ok();
 }
 
-/* Agents of before kept the function's environment in files that nobody needs once the cell runs.
- */
-static void spec_remove(const struct instance *i)
-{
-    static const char *const files[] = {"spec.json", "config.json"};
-    for (size_t k = 0; k < sizeof files / sizeof files[0]; k++) {
-        char path[INSTANCE_PATH_BYTES_MAX + 16];
-        (void)snprintf(path, sizeof path, "%s/%s", i->folder, files[k]);
-        (void)unlink(path);
-    }
-}
-
 /* A folder of a former life: attached when its cell lives. False: it is over. */
 static bool instance_adopt(struct instance_table *t, struct id128 id,
                            const struct instance_table_adoption *a, struct errmsg *msg)
@@ -150,7 +138,6 @@ static bool instance_adopt(struct instance_table *t, struct id128 id,
         return false;
     }
     bool ready_received = received_forget(i);
-    spec_remove(i);
     i->has_net = net_is_there(t, id);
     if (!status_is_ok(instance_attach(i, msg))) {
         instance_end_soon(i, STATUS_CRASHED, msg->text);

@@ -268,23 +268,3 @@ void instance_table_logs(const struct instance_table *t, bool all, uint64_t *end
         }
     }
 }
-
-struct last_log {
-    const char *function;
-    struct id128 instance;
-};
-
-static void last_note(void *arg, struct id128 instance, const char *function, bool running)
-{
-    struct last_log *last = arg;
-    if (!running && strcmp(function, last->function) == 0) {
-        last->instance = instance;
-    }
-}
-
-struct id128 instance_table_log_last(const struct instance_table *t, const char *function)
-{
-    struct last_log last = {.function = function};
-    kept_logs_visit(t, last_note, &last);
-    return last.instance;
-}

@@ -56,14 +56,13 @@ bool instance_meta_is_check(const struct instance_meta *m)
     return digest_is_zero(&m->revision) && strcmp(m->function.text, INSTANCE_CHECK_NAME) == 0;
 }
 
-/* Leaves the usual value out: agents of earlier versions refuse keys that they do not know. */
+/* Leaves the usual value out. After a rollback, the agent refuses keys that it does not know. */
 static bool unusual_put(json_t *root, const char *key, uint64_t value, uint64_t usual)
 {
     return value == usual || json_object_set_new(root, key, json_integer((json_int_t)value)) == 0;
 }
 
-/* A key for each kind of layer that the instance has, with a list of digests. A single layer is
- * written without the list, so that agents before version 20 can adopt the instance. */
+/* A key for each kind of layer that the instance has, with a list of digests. */
 static bool layers_put(json_t *root, const struct instance_meta *m)
 {
     bool good = true;
@@ -74,9 +73,8 @@ static bool layers_put(json_t *root, const struct instance_meta *m)
             digest_format(&m->layers[k], text);
             good = m->layer_kinds[k] != kind || json_array_append_new(list, json_string(text)) == 0;
         }
-        json_t *value = json_array_size(list) > 1 ? list : json_array_get(list, 0);
-        good =
-            good && (value == NULL || json_object_set(root, layer_places[kind].name, value) == 0);
+        good = good && (json_array_size(list) == 0 ||
+                        json_object_set(root, layer_places[kind].name, list) == 0);
         json_decref(list);
     }
     return good;
@@ -134,11 +132,11 @@ struct status instance_meta_encode(const struct instance_meta *m, struct buffer 
 /* What json_unpack borrows from the parsed text. */
 struct meta_texts {
     const char *instance, *revision, *function, *cgroup;
-    const char *image; /* NULL: written by an agent that had none */
+    const char *image; /* NULL: none */
     const json_t *layers[LAYER_KINDS];
     json_int_t concurrency, cpu_millis, memory_bytes, timeout_ms, uid, stop_grace_ms,
         gpu_share_millis, hold, idle_ms, cpu_limit_millis, code_apart;
-    const json_t *gpus;    /* NULL: an agent of before wrote it */
+    const json_t *gpus;    /* NULL: none */
     const json_t *volumes; /* NULL: none */
     int restored;
 };
@@ -158,6 +156,7 @@ static struct status gpus_of_texts(const json_t *gpus, struct instance_meta *m, 
     return status_ok();
 }
 
+/* Release 0.3.0 writes a single layer without the list. */
 static struct status layers_of_texts(const json_t *value, enum layer_kind kind,
                                      struct instance_meta *m, struct errmsg *msg)
 {

@@ -28,7 +28,7 @@
 #include <unistd.h>
 
 /* An empty file in the instance's folder: the instance has secrets, and its supervisor answers
- * CELL_MASK. Older agents refuse unknown keys in meta.json. */
+ * CELL_MASK. */
 #define MASKED_FILE "masked"
 #define WITHHELD_TEXT                                                                              \
     "the error message was withheld: the restarted agent could not mask secrets in it"

@@ -268,8 +268,6 @@ void instance_table_logs(const struct instance_table *t, bool all, uint64_t *end
                          void *arg);
 /* The function of that log; empty: not known. */
 struct name instance_table_log_function(const struct instance_table *t, struct id128 instance);
-/* The newest ended instance of the function whose log is kept; zero: there is none. */
-struct id128 instance_table_log_last(const struct instance_table *t, const char *function);
 /* Makes a log readable that was opened at that path. Errors of log_keys_unlock. */
 NODISCARD struct status instance_table_unlock(const struct instance_table *t, struct logring *log,
                                               struct errmsg *msg);

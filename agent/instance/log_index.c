@@ -2,6 +2,7 @@
 
 #include "agent/instance/ended_log.h"
 #include "agent/instance/log_select.h"
+#include "common/check.h"
 #include "common/hash.h"
 #include "common/mem.h"
 #include "proto/log_cursor.h"
@@ -36,7 +37,8 @@ struct watch {
 
 struct log_index {
     const struct instance_table *instances;
-    const struct log_server_env *env;
+    struct log_index_env env;
+    uv_timer_t tick;       /* It runs while there are watches. */
     struct watch *watches; /* the longest waiting first */
     size_t count, looks;
     struct buffer extents; /* of the next message */
@@ -60,6 +62,17 @@ static void watch_free(struct log_index *x, struct watch *w)
     DL_DELETE(x->watches, w);
     x->count--;
     mem_free(w);
+}
+
+/* Ends that request of the peer; request 0: all of them. */
+static void watches_stop(struct log_index *x, uint64_t peer, uint64_t request)
+{
+    struct watch *w, *next;
+    DL_FOREACH_SAFE(x->watches, w, next) {
+        if (w->peer == peer && (request == 0 || w->request == request)) {
+            watch_free(x, w);
+        }
+    }
 }
 
 /* Fills the extent. False: there is nothing to report. A log that cannot be unlocked is listed, so
@@ -145,8 +158,8 @@ static void on_log(void *data, struct id128 instance, const char *function, bool
 static void list_send(struct log_index *x, uint64_t peer, uint64_t request, struct log_data d)
 {
     d.listed = true;
-    (void)x->env->send(
-        x->env->data, peer,
+    (void)x->env.send(
+        x->env.data, peer,
         &(struct message){.type = MESSAGE_LOG_DATA, .request = request, .log_data = d});
 }
 
@@ -179,10 +192,29 @@ static void watch_look(struct log_index *x, struct watch *w, bool first)
     }
 }
 
+/* Reports changes. */
+static void on_tick(uv_timer_t *timer)
+{
+    struct log_index *x = timer->data;
+    x->looks = 0;
+    for (size_t n = 0; n < x->count && x->looks < LOG_LOOKS_TICK_MAX; n++) {
+        struct watch *w = x->watches;
+        DL_DELETE(x->watches, w);
+        DL_APPEND(x->watches, w);
+        if (x->env.queued(x->env.data, w->peer) <= LOGS_QUEUE_BYTES_MAX) {
+            watch_look(x, w, false);
+        }
+    }
+    if (x->count == 0) {
+        (void)uv_timer_stop(timer);
+    }
+    uv_timer_set_repeat(timer, x->looks <= LIGHT_LOOKS_MAX ? LOGS_LIGHT_TICK_MS : LOGS_TICK_MS);
+}
+
 static void list_receive(struct log_index *x, uint64_t peer, const struct message *m)
 {
     const struct logs *r = &m->logs;
-    log_index_stop(x, peer, m->request);
+    watches_stop(x, peer, m->request);
     const bool fits =
         r->functions_count <= LOG_FUNCTIONS_MAX && (!r->follow || x->count < LOG_WATCHES_MAX);
     struct watch *w =
@@ -211,6 +243,8 @@ static void list_receive(struct log_index *x, uint64_t peer, const struct messag
     w->wanted.since_ms = w->wanted.tail_bytes = w->wanted.tail_lines = 0; /* The rest is new. */
     if (!r->follow || (!id_is_zero(r->instance) && w->watched == NULL)) {
         watch_free(x, w);
+    } else if (!uv_is_active((uv_handle_t *)&x->tick)) {
+        (void)uv_timer_start(&x->tick, on_tick, LOGS_LIGHT_TICK_MS, LOGS_LIGHT_TICK_MS);
     }
 }
 
@@ -230,12 +264,8 @@ static struct status chunk_read(struct log_index *x, struct logring *ring, const
     return status_is_ok(s) ? s : status_fail(msg, STATUS_IO, "the log cannot be read");
 }
 
-void log_index_receive(struct log_index *x, uint64_t peer, const struct message *m)
+static void read_receive(struct log_index *x, uint64_t peer, const struct message *m)
 {
-    if (m->logs.list) {
-        list_receive(x, peer, m);
-        return;
-    }
     struct logring ring = {0};
     struct errmsg msg = {.text = ""};
     struct message answer = {.type = MESSAGE_LOG_DATA, .request = m->request};
@@ -244,55 +274,55 @@ void log_index_receive(struct log_index *x, uint64_t peer, const struct message 
     answer.log_data.code = s.code;
     answer.log_data.message = msg.text;
     answer.log_data.instance = m->logs.instance;
-    (void)x->env->send(x->env->data, peer, &answer);
+    (void)x->env.send(x->env.data, peer, &answer);
 }
 
-void log_index_stop(struct log_index *x, uint64_t peer, uint64_t request)
+void log_index_receive(struct log_index *x, uint64_t peer, const struct message *m)
 {
-    struct watch *w, *next;
-    DL_FOREACH_SAFE(x->watches, w, next) {
-        if (w->peer == peer && (request == 0 || w->request == request)) {
-            watch_free(x, w);
-        }
+    if (m->logs.stop) {
+        watches_stop(x, peer, m->request);
+    } else if (m->logs.list) {
+        list_receive(x, peer, m);
+    } else {
+        read_receive(x, peer, m);
     }
 }
 
-bool log_index_tick(struct log_index *x)
+void log_index_peer_close(struct log_index *x, uint64_t peer)
 {
-    x->looks = 0;
-    for (size_t n = 0; n < x->count && x->looks < LOG_LOOKS_TICK_MAX; n++) {
-        struct watch *w = x->watches;
-        DL_DELETE(x->watches, w);
-        DL_APPEND(x->watches, w);
-        if (x->env->queued(x->env->data, w->peer) <= LOGS_QUEUE_BYTES_MAX) {
-            watch_look(x, w, false);
-        }
-    }
-    return x->count > 0;
+    watches_stop(x, peer, 0);
 }
 
-bool log_index_is_light(const struct log_index *x)
-{
-    return x->looks <= LIGHT_LOOKS_MAX;
-}
-
-struct log_index *log_index_new(const struct instance_table *instances,
-                                const struct log_server_env *env)
+struct status log_index_open(struct log_index **out, uv_loop_t *loop,
+                             const struct instance_table *instances,
+                             const struct log_index_env *env)
 {
     struct log_index *x = mem_zalloc(1, sizeof *x);
-    if (x != NULL) {
-        x->instances = instances;
-        x->env = env;
+    if (x == NULL) {
+        return status_of(STATUS_NOMEM);
     }
-    return x;
+    x->instances = instances;
+    x->env = *env;
+    CHECK(uv_timer_init(loop, &x->tick) == 0);
+    x->tick.data = x;
+    *out = x;
+    return status_ok();
 }
 
-void log_index_free(struct log_index *x)
+static void on_closed(uv_handle_t *handle)
 {
+    mem_free(handle->data);
+}
+
+void log_index_close(struct log_index *x)
+{
+    if (x == NULL) {
+        return;
+    }
     while (x->watches != NULL) {
         watch_free(x, x->watches);
     }
     buffer_close(&x->extents);
     log_select_close(&x->select);
-    mem_free(x);
+    uv_close((uv_handle_t *)&x->tick, on_closed);
 }

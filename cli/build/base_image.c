@@ -21,7 +21,9 @@
 enum { EXIT_DISK_TOO_SMALL = 28, EXIT_NO_TOOL = 69 }; /* of base_fetch.sh */
 enum { INSTALLER_WAIT_MS = 2 * 60 * 1000, DOWNLOADS_MAX = 64 };
 
-static const struct ecosystem ecosystem_base = {.name = "base", .lock_is_whole = true};
+/* The keys of build steps include the image's digest, so its kind must not change. */
+static const struct ecosystem ecosystem_base = {
+    .name = "base", .lock_is_whole = true, .named_by_file = true};
 
 /* The extracted packages of one release. */
 struct extraction {

@@ -36,7 +36,8 @@ static struct status row_decode(struct step_planning *p, const struct record *ro
     const struct image_spec *image = deployment_image_decode(row, p->arena);
     if (image == NULL) {
         return status_fail(p->msg, STATUS_UNSUPPORTED,
-                           "the cluster is too old for build steps: upgrade the schedulers");
+                           "cannot decode the configuration of the image %s",
+                           record_value(row, "name"));
     }
     *out = image;
     return status_ok();

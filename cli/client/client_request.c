@@ -24,7 +24,7 @@ struct status client_leader_find(struct client *c, uint32_t timeout_ms, struct e
 {
     struct arena a = {0};
     struct message answer;
-    /* A refusal counts too: an older leader does not know the query. */
+    /* A refusal counts too, since only the leader gives one. */
     const struct message m = {.type = MESSAGE_QUERY, .query = {.what = "whoami", .name = ""}};
     const struct status s = client_ask(c, &m, timeout_ms, &a, &answer, msg);
     arena_close(&a);

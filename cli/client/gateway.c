@@ -1,10 +1,12 @@
 #include "cli/client/gateway.h"
 
 #include "cli/client/known_gateways.h"
+#include "cli/client/oldest_release.h"
 #include "common/check.h"
 #include "common/mem.h"
 #include "proto/codec.h"
 #include "proto/frames.h"
+#include "proto/version.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -179,6 +181,14 @@ static void answer_take(struct gateway *g, struct batch *b, const struct message
         if (b->probe) { /* Only this gateway may be cut off from the leader. */
             known_gateways_demote(&g->known, &b->post.route);
         }
+        down(g, &f);
+    } else if (b->probe && g->reads != 0 && g->reads < VERSION_OLDEST) {
+        /* They would drop the fields that they do not know, and do the rest. */
+        struct gateway_failure f = {.fate = GATEWAY_REFUSED, .reached = true};
+        f.code = status_fail(&f.why, STATUS_UNSUPPORTED,
+                             "skep-web or the leader is older than " OLDEST_RELEASE
+                             ": " OLDEST_RELEASE_THROUGH "; " OLDEST_RELEASE_DIRECTLY)
+                     .code;
         down(g, &f);
     } else if (b->probe) {
         g->ready = true;

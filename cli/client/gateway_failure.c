@@ -59,7 +59,7 @@ static bool problem_judge(const struct https_post *p, struct gateway_failure *f)
     if (f->reached && p->status == 404) {
         refuse(f, status_fail(&f->why, STATUS_UNSUPPORTED,
                               "SKEP_URL must not end in /api/v1 or another path that no proxy "
-                              "removes; or skep-web is older than this skep (%s)",
+                              "removes (%s)",
                               detail));
     } else if (f->reached && (p->status == 408 || p->status == 429 || p->status == 503)) {
         (void)status_fail(&f->why, f->code, "%s", detail);

@@ -56,9 +56,7 @@ static const struct record *own_row(const struct fanout_scheduler *s)
 {
     for (size_t i = 0; is_view(s) && i < s->records.rows_count; i++) {
         const struct record *r = &s->records.rows[i];
-        /* Of before, when no row said whose answer it is. */
-        bool old = field(r, "answered") == NULL && strcmp(value(r, "address"), s->address) == 0;
-        if (old || is_true(r, "answered")) {
+        if (is_true(r, "answered")) {
             return r;
         }
     }
@@ -129,9 +127,7 @@ static void make_rows(struct health *h, const struct fanout_scheduler *view)
                 set(to, own[k], p->value, p->value_kind);
             }
         }
-        const struct record *best = said != NULL ? said : from;
-        /* An older scheduler has only the field skep. */
-        set(to, "build", value(best, field(best, "build") != NULL ? "build" : "skep"), 0);
+        set(to, "build", value(said != NULL ? said : from, "build"), 0);
         const bool answered = said != NULL || (h->relayed && is_true(from, "connected"));
         set(to, "answered", answered ? "true" : "false", 2);
     }

@@ -1,5 +1,6 @@
 #include "cli/client/message_hub.h"
 
+#include "cli/client/oldest_release.h"
 #include "common/build_version.h"
 #include "common/check.h"
 #include "proto/codec.h"
@@ -47,6 +48,14 @@ static void hello_check(struct message_hub *h, size_t peer, const struct hello *
     }
     link_close(h->peers[peer].link, true, msg.text);
     h->peers[peer].link = NULL;
+    if (hello->version_max < VERSION_OLDEST) {
+        char build[BUILD_VERSION_BYTES];
+        build_version_copy(build, hello->build);
+        (void)status_fail(&msg, s.code,
+                          "%.80s (Skep %s) is older than " OLDEST_RELEASE
+                          ": " OLDEST_RELEASE_THROUGH "; " OLDEST_RELEASE_DIRECTLY,
+                          name, build);
+    }
     h->on_down(h->data, peer, HUB_INCOMPATIBLE, s, msg.text);
 }
 

@@ -191,7 +191,7 @@ static void resend_add(struct changes *c, const struct entry *e, const struct en
         changes_note(c, "keep", entry_kind_name(e->kind), e->name,
                      TEXT(c,
                           e->kind == ENTRY_SSO ? "%s is sent again at each run"
-                                               : "%s is stored; an older leader cannot compare it",
+                                               : "%s is stored; the leader cannot compare it",
                           f->key));
     field_add(c, &d, e, f);
     row->words = e->kind == ENTRY_SSO ? d.words : NULL;
@@ -219,7 +219,7 @@ static struct status wanted_compare(struct changes *c, const struct entry *wante
             strcmp(f->value, FIELD_STORED) == 0) {
             resend_add(c, wanted, f);
         }
-        /* An older leader needs a bucket's files with every change. */
+        /* The leader may not have compared a bucket's files, so they go with every change. */
         if (differs || verbs[wanted->kind].replaces || wanted->kind == ENTRY_BACKUP ||
             strcmp(f->key, "max") == 0 || strcmp(f->key, "external") == 0) {
             field_add(c, &d, wanted, f);

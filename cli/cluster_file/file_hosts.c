@@ -454,9 +454,7 @@ bool live_hosts_read(struct live_hosts *out, struct cluster_view *v, struct entr
         out->is_local = strncmp(record_value(m, "address"), "127.", strlen("127.")) == 0;
     }
     if (members.rows_count > 0) {
-        /* An older leader knows only the connected gateways. */
-        const char *list = record_is(members.rows, "gateways", "") ? "web_builds" : "gateways";
-        const struct records gateways = health_gateways(members.rows, list, &texts->arena);
+        const struct records gateways = health_gateways(members.rows, "gateways", &texts->arena);
         for (size_t i = 0; i < gateways.rows_count; i++) {
             const char *name = record_value(&gateways.rows[i], "name");
             name_add(texts, &out->names[HOST_WEB], name);

@@ -313,8 +313,8 @@ static void pool_take(struct reading *r, const struct record *listed)
     e->stays = record_number(row, "machines") > 0 ? "it has machines" : NULL;
 }
 
-/* Asks whether the cluster has the content of the file with that key. An older leader does not say,
- * and both values then stay FIELD_STORED. */
+/* Asks whether the cluster has the content of the file with that key. The leader does not say if
+ * its configuration names the credentials, and both values then stay FIELD_STORED. */
 static void bucket_file_compare(struct reading *r, struct entry *e, const char *key)
 {
     struct entry_field *has = entry_field(e, key);
@@ -431,12 +431,10 @@ static bool kind_read(struct reading *r, enum entry_kind kind)
 {
     struct records found = {.rows_count = 0};
     struct errmsg msg = {.text = ""};
-    if (kind == ENTRY_BACKUP || kind == ENTRY_WEBHOOK) {
-        /* There may be no schedule, and an older leader knows no webhooks. */
-        const enum status_code none = kind == ENTRY_BACKUP ? STATUS_NOT_FOUND : STATUS_INVALID;
+    if (kind == ENTRY_BACKUP) { /* There may be no schedule. */
         const struct status s =
             live_entries_ask(r->all, r->view, kinds[kind].query, "", &found, &msg);
-        r->code = status_is_ok(s) || s.code == none ? CLI_DONE : cli_fail(s, msg.text);
+        r->code = status_is_ok(s) || s.code == STATUS_NOT_FOUND ? CLI_DONE : cli_fail(s, msg.text);
     } else if (!ask(r, kinds[kind].query, "", &found)) {
         return false;
     }

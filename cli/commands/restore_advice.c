@@ -14,12 +14,10 @@ static void access_print(FILE *to, enum restore_kind kind, uint64_t made_ms)
                       "(see skep access list, skep token list, skep user list and skep ca list)\n",
                       made);
     } else {
-        (void)fprintf(
-            to,
-            "not restored, because %s: revocations, users, bindings, join tokens, API "
-            "tokens and single sign-on; this cluster's own apply (see skep access list)\n",
-            kind == RESTORE_OTHER_CA ? "this cluster has another CA or name"
-                                     : "that needs cluster version 11");
+        (void)fputs("not restored, because this cluster has another CA or name: revocations, "
+                    "users, bindings, join tokens, API tokens and single sign-on; this cluster's "
+                    "own apply (see skep access list)\n",
+                    to);
     }
     (void)fputs("not restored: the audit log, function logs, statistics, and the hosts' "
                 "configuration files\n",

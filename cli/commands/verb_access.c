@@ -139,8 +139,8 @@ static int mode_print(struct cli *cli, struct cli_answer *answer)
     return output_done(cli, &field, 1, "%s", field.value);
 }
 
-/* Lists on standard error what was granted without the right to grant it. An older scheduler does
- * not know the query, and the command that follows reports any other failure. */
+/* Lists on standard error what was granted without the right to grant it. If the first request
+ * fails, the command that follows reports why. */
 static void unchecked_print(struct client *c)
 {
     static const char *const columns[] = {

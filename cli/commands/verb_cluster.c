@@ -9,15 +9,11 @@
 #include <string.h>
 #include <uv.h>
 
-/* A scheduler may be too old to tell. */
 static void print_version(const struct record *r)
 {
     const char *version = record_value(r, "cluster_version"),
                *possible = record_value(r, "cluster_version_possible"),
                *why = record_value(r, "cluster_version_why");
-    if (version[0] == '\0') {
-        return;
-    }
     (void)printf("\ncluster version %s", version);
     if (strcmp(version, possible) != 0 && strcmp(record_value(r, "bootstrapping"), "true") != 0) {
         (void)printf(", %s is possible: ", possible);
@@ -55,7 +51,6 @@ static void print_ids(const struct records *members)
     }
 }
 
-/* A scheduler may be too old to tell. */
 static void print_access(const struct record *r)
 {
     const char *mode = record_value(r, "access_mode");
@@ -69,7 +64,6 @@ static void print_access(const struct record *r)
     }
 }
 
-/* A scheduler may be too old to tell. */
 static void print_encryption(const struct record *r)
 {
     if (strcmp(record_value(r, "encrypted"), "false") == 0) {

@@ -275,22 +275,6 @@ int verb_exercise_stop(struct cli *cli)
                        "%s (%zu of %zu schedulers accepted the request)", msg.text, taken, asked);
 }
 
-/* The table shows the field `verdict`. A row of an older leader has only `state`. */
-static void verdicts_fill(struct cli_answer *answer)
-{
-    for (size_t i = 0; i < answer->records.rows_count; i++) {
-        struct record *row = &answer->records.rows[i];
-        if (record_value(row, "verdict")[0] == '\0') {
-            struct pair *fields =
-                mem_must(arena_zalloc(&answer->arena, row->fields_count + 1, sizeof *fields));
-            memcpy(fields, row->fields, row->fields_count * sizeof *fields);
-            fields[row->fields_count] =
-                (struct pair){.key = "verdict", .value = record_value(row, "state")};
-            *row = (struct record){.fields = fields, .fields_count = row->fields_count + 1};
-        }
-    }
-}
-
 /* Adds the installed exercises that have no record. */
 static int list_print(struct cli *cli, struct cli_answer *answer)
 {
@@ -312,15 +296,16 @@ static int list_print(struct cli *cli, struct cli_answer *answer)
         }
         if (!known) {
             const struct pair fields[] = {{.key = "name", .value = names[i]},
-                                          {.key = "state", .value = "never run"}};
+                                          {.key = "state", .value = "never run"},
+                                          {.key = "verdict", .value = "never run"}};
             void *kept = mem_must(arena_alloc(&answer->arena, sizeof fields));
             r->rows[r->rows_count++] =
-                (struct record){.fields = memcpy(kept, fields, sizeof fields), .fields_count = 2};
+                (struct record){.fields = memcpy(kept, fields, sizeof fields),
+                                .fields_count = sizeof fields / sizeof fields[0]};
         }
     }
     const struct cli_listing *l = &cli->request->listing;
     struct errmsg msg = {.text = ""};
-    verdicts_fill(answer);
     records_sort_first(r);
     struct status s = records_sort(r, l->columns, cli->options.sort, &msg);
     return status_is_ok(s) ? output_list(cli->json, r, l->columns, l->none) : cli_fail(s, msg.text);
@@ -338,7 +323,6 @@ static int namespace_list_print(struct cli *cli, struct cli_answer *answer)
     }
     r->rows_count = kept;
     cli_rows_select(cli, r);
-    verdicts_fill(answer);
     records_sort_first(r);
     return cli_listing_print(cli, &cli->request->listing, answer);
 }

@@ -70,10 +70,8 @@ static struct status page_read(struct pages *p, struct query q, char after[ID_ST
     }
     const bool full = status_is_ok(s) && page.rows_count >= q.limit;
     const char *last = full ? record_value(&page.rows[page.rows_count - 1], "invocation") : "";
-    const bool repeats = full && strcmp(last, after) == 0; /* The leader does not know `after`. */
-    (void)snprintf(after, ID_STRING_BYTES, "%s", repeats ? "" : last);
-    p->cut = p->cut || repeats;
-    if (status_is_ok(s) && !repeats) {
+    (void)snprintf(after, ID_STRING_BYTES, "%s", last);
+    if (status_is_ok(s)) {
         cli_rows_select(p->cli, &page);
         rows_add(p, &page);
     }

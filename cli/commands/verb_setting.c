@@ -3,13 +3,11 @@
 
 #include <string.h>
 
-#define OLD_LEADER "the leader is older than this skep, and does not know the defaults"
-
 static int value_print(struct cli *cli, struct cli_answer *answer)
 {
     const struct record *row = records_find(&answer->records, "key", cli->args[0]);
     if (row == NULL) {
-        return cli_fail(status_of(STATUS_UNSUPPORTED), "the key is not set; " OLD_LEADER);
+        return cli_fail(status_of(STATUS_NOT_FOUND), "the key is not set");
     }
     if (cli->json) {
         struct record copy = *row;
@@ -45,9 +43,6 @@ static int all_print(struct cli *cli, struct cli_answer *answer)
         cli_records_query(answer->client, q, &answer->arena, &answer->records, &msg);
     if (!status_is_ok(s)) {
         return cli_fail(s, msg.text);
-    }
-    if (records_find(&answer->records, "source", "default") == NULL) {
-        return cli_fail(status_of(STATUS_UNSUPPORTED), OLD_LEADER);
     }
     records_sort_first(&answer->records);
     return cli_listing_print(cli, &listing, answer);

@@ -31,7 +31,6 @@ static bool is_sent(const json_t *file)
 
 /* ---- The sender ---- */
 
-/* The line is an array, which a builder of an older release refuses. */
 struct status builder_preamble_write(json_t *files, json_t *variables, int archive,
                                      struct buffer *out)
 {

@@ -9,7 +9,6 @@
 
 enum { TRY_MS = 3000 };
 
-/* A scheduler of an earlier release does not have the field, and its cluster is x86-64. */
 static const struct architecture *ask_within(struct client *client, uint32_t timeout_ms)
 {
     struct arena a = {0};

@@ -60,7 +60,7 @@ void code_split_rest(struct deployment *d, struct package_list *out)
     *out = d->code->files;
     out->entries = mem_must(mem_zalloc(out->count + 1, sizeof *out->entries));
     out->count = out->bytes = 0;
-    /* The client has sent one archive, because it is older or because a builder has asked it to. */
+    /* The client has sent one archive, because a builder has asked it to or no file is large. */
     if (builder_own() != BUILDER_NONE && json_object_size(builder_preamble_get("files")) == 0) {
         d->keeps_large_files = true;
     }

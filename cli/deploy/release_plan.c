@@ -49,7 +49,7 @@ bool release_plan_take(struct deployment *d, int *code)
     return true;
 }
 
-/* What the function's last release means for this deploy. An older leader has no releases. */
+/* What the function's last release means for this deploy. */
 static void last_warn(const struct deployment *d, const char *revision)
 {
     struct arena a = {0};

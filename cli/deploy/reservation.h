@@ -12,7 +12,7 @@ struct reservation {
     struct cli *cli;
     struct client *client;
     const char *function; /* a name in the namespace that the chunks count against; may be empty */
-    uint64_t upload;      /* an older leader ignores it, and reserves nothing */
+    uint64_t upload;
 };
 
 /* Sends nothing. All reservations of a process are one upload, so the code of a deploy stays while

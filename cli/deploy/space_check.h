@@ -23,7 +23,7 @@ struct space_need {
 
 /* LIMIT if the bytes cannot be stored, even without the layers of the function's old revisions. The
  * message has the sizes, the limit, and how to raise that limit. Any other outcome, such as a
- * leader that does not know the question, or a NULL client, is OK. Changes nothing in the cluster.
+ * leader that does not answer, or a NULL client, is OK. Changes nothing in the cluster.
  *
  * Call it once, after looking up the layers that the namespace has. While the layers are uploaded,
  * old revisions lose their layers only if the rest of this total then fits.

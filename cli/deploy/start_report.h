@@ -8,7 +8,7 @@
 struct deployment;
 
 /* Prints on stderr, for the selected function. Waits while a node takes its snapshot. Prints
- * nothing if no instance has started, or if the leader is too old to report these facts. */
+ * nothing if no instance has started. */
 void start_report(const struct deployment *d);
 
 #endif

@@ -238,7 +238,6 @@ static bool adoption_is_over(struct waited *w)
 /* True: it is over, with that exit code. */
 static bool is_over(struct waited *w, const struct record *f, int *code)
 {
-    /* Both are empty if the scheduler is too old to report them. */
     const char *start = record_value(f, "start"), *rollout = record_value(f, "rollout");
     if (w->revision[0] == '\0') {
         (void)snprintf(w->revision, sizeof w->revision, "%s", record_value(f, "revision"));

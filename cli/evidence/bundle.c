@@ -128,7 +128,7 @@ static void rows_limit(const struct bundle *b, const struct source *s, struct re
     answer->rows_count = kept;
 }
 
-/* An older leader may lack the field, and then proves nothing. */
+/* Rows that all lack the field prove nothing. */
 static bool is_met(const struct source_expectation *e, const struct records *answer)
 {
     bool shown = answer->rows_count == 0;

@@ -135,7 +135,7 @@ struct status aims_read(struct trial *t, struct leader_link *link, struct errmsg
     for (size_t i = 0; i < e->checks_count; i++) {
         r.commands[i] = check_text(t, &e->checks[i]);
     }
-    /* An older leader does not know this query. */
+    /* Without an answer, the callees are assumed. */
     const struct status known =
         leader_link_rows(link, (struct query){.what = "outages", .name = ""}, CLIENT_CONNECT_MS,
                          outage_take, &r, NULL);

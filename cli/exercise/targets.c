@@ -379,9 +379,7 @@ static struct status hosts_choose(const struct choice *c, const struct selector 
 {
     const struct trial *t = c->trial;
     if ((on->any_host || on->hosts_count > 0) && t->daemons_count == 0) {
-        return status_fail(c->msg, STATUS_NOT_FOUND,
-                           "a fault of a host needs cluster version %d; finalize the upgrade",
-                           EXERCISE_GATEWAY_VERSION);
+        return status_fail(c->msg, STATUS_NOT_FOUND, "the leader lists no hosts");
     }
     for (size_t i = 0; i < on->hosts_count; i++) {
         const char *host = hosts_find(t, on->hosts[i]);

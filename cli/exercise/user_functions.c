@@ -286,15 +286,10 @@ void user_functions_read(struct user_functions *u, struct trial *t, struct leade
     const struct status s =
         leader_link_rows(link, q, timeout_ms, row_take, &(struct reading){u, t}, NULL);
     buffer_close(&nodes);
-    const struct bound *limit = &t->exercise->abort.user_errors;
-    uint64_t share = 0;
     if (status_is_ok(s)) {
         user_functions_taken(u, t);
     } else if (!leader_link_may_pass(s)) {
-        u->leader_is_old = true;
-        if (limit->set && status_is_ok(user_errors_read(link, t, timeout_ms, &share, NULL))) {
-            (void)share_judge(t, share, "all functions");
-        }
+        u->was_refused = true;
     }
 }
 
@@ -393,8 +388,8 @@ static int by_outage(const struct user_function *a, const struct user_function *
 
 void user_functions_finish(struct user_functions *u, struct trial *t)
 {
-    if (u->leader_is_old) {
-        trial_note(t, "The leader is too old to report outages of functions.");
+    if (u->was_refused) {
+        trial_note(t, "The leader has refused to report the outages of functions.");
     }
     for (size_t i = 0; i < t->steps_count; i++) {
         const char *named = t->steps[i].step->on.function;

@@ -16,7 +16,7 @@ struct user_functions {
     bool is_new_term;              /* the counters of `term` are not read yet */
     uint64_t unseen_us;            /* the longest time without a leader's counters */
     uint64_t seen_us[EXERCISE_STEPS_MAX]; /* the last read while each fault lasted */
-    bool leader_is_old;                   /* it keeps no outages */
+    bool was_refused;                     /* a read has failed for a reason that does not pass */
 };
 
 /* Reads the counters, and fails the trial if a function exceeds abort.user_errors. */

@@ -62,7 +62,6 @@ static void schedulers_take(struct view *v, const struct health *h)
             v->leader = s->name;
             v->term = record_number(row, "term");
             v->commit = h->commit;
-            v->cluster_version = record_number(row, "cluster_version");
             gateways_take(v, record_value(row, "gateways"));
         }
     }

@@ -45,7 +45,7 @@ struct view {
     struct view_scheduler schedulers[CLIENT_ADDRESSES_MAX];
     size_t schedulers_count;
     struct name leader; /* empty: no leader answers */
-    uint64_t term, commit, cluster_version;
+    uint64_t term, commit;
     struct view_gateway gateways[VIEW_GATEWAYS_MAX]; /* none without a leader */
     size_t gateways_count;
     bool nodes_known;

@@ -119,7 +119,8 @@ static const char *order_make(const struct deployment *d, struct build *b, enum 
         json_object_set_new(order, "image",
                             json_string(set == SET_IMAGE ? b->named.items[0] : "")) == 0 &&
         json_object_set_new(order, "survey_only", json_boolean(b->survey_only)) == 0 &&
-        json_object_set_new(order, "stacks", json_boolean(p->stacks)) == 0 &&
+        /* Without this key, an installer of release 0.3.0 makes no parts. */
+        json_object_set_new(order, "stacks", json_true()) == 0 &&
         json_object_set_new(order, "parts", installer_parts_encode(b)) == 0;
     return whole ? build_text(b, "%s\n", build_json_text(b, order)) : NULL;
 }

@@ -69,7 +69,6 @@ static struct status order_take(struct installer *n)
     }
     n->project.spec = &n->manifest.specs[place];
     n->project.locked = json_is_true(json_object_get(n->order, "locked"));
-    n->project.stacks = json_is_true(json_object_get(n->order, "stacks"));
     n->project.conda_gpu = json_is_true(json_object_get(n->order, "conda_gpu"));
     ecosystem_begin(&n->build, &n->project, (enum package_set)set, &n->msg);
     ecosystem_begin(&n->conda, &n->project, SET_CONDA, &n->msg);

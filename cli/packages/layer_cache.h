@@ -12,7 +12,7 @@
 enum { LAYER_CACHE_KEEP_DAYS = 30 }; /* since an entry's last use */
 
 /* The digest of all that the build's base layer is built from. b->lock must be set. A base with
- * parts has another key, since older clients would take it for the whole. */
+ * parts has another key, so that nobody takes it for the whole. */
 NODISCARD struct status layer_cache_key(struct build *b, bool has_parts, struct digest *out);
 /* Fills the digest, size and folder of the layer with that key. False: there is no such entry. */
 bool layer_cache_find(struct build *b, struct deployment_layer *layer);
@@ -25,17 +25,17 @@ NODISCARD struct status layer_cache_open(struct build *b, const char **out);
 /* Opens the cache, and sets b->work and b->tree. layer_cache_end removes b->work. */
 NODISCARD struct status layer_cache_begin(struct build *b);
 /* Gives a tree of ecosystem_files a regular file of the function's directory, under the same path:
- * `parent` is its directory in the tree. With project.names_by_lists, the tree only gets an empty
+ * `parent` is its directory in the tree. Outside a builder, the tree only gets an empty
  * placeholder, and the content is read from the user's file. The errors of large_file_copy. */
 NODISCARD struct status layer_cache_borrow(struct build *b, const struct package_entry *e,
                                            int parent, const char *name);
 /* Makes the entry of the layer's key from b->tree, which is gone afterwards. replace: even if a
  * whole entry with the same parts exists.
  *
- * With project.names_by_lists, the tree of an ecosystem with part_make holds weights. It is not
- * packed but moved into the entry, takes no more disk space, and is hashed on all CPUs. A project
- * that is made for this call needs names_by_lists and deployment of the function's project. To free
- * an entry's space, remove all of layer->folder. */
+ * The tree of an ecosystem with part_make holds weights. It is not packed but moved into the entry,
+ * takes no more disk space, and is hashed on all CPUs. A project that is made for this call needs
+ * the deployment of the function's project. To free an entry's space, remove all of
+ * layer->folder. */
 NODISCARD struct status layer_cache_put(struct build *b, const struct deployment_layer *layer,
                                         const char *parts, bool replace);
 void layer_cache_end(void);

@@ -29,7 +29,7 @@ size_t parts_max(const struct build *b)
                                                  [LAYER_NPM] = NPM_MAX,
                                                  [LAYER_MODELS] = MODELS_MAX,
                                                  [LAYER_FILES] = FILES_MAX};
-    return b->project->stacks ? most[layer_kind_find(b->ecosystem->name)] : 0;
+    return most[layer_kind_find(b->ecosystem->name)];
 }
 
 const char *parts_tree(struct build *b, size_t index)

@@ -106,18 +106,6 @@ bool cluster_view_nodes(struct cluster_view *v, struct arena *a, struct records 
     }
 }
 
-bool cluster_view_machines(struct cluster_view *v, const char *pool, struct arena *a,
-                           struct records *out, int *code)
-{
-    struct records pools;
-    /* A leader from before node pools does not know the question. */
-    if (pool[0] == '\0' && cluster_view_ask(v, "pools", "", &pools, NULL).code == STATUS_INVALID) {
-        *out = (struct records){.rows_count = 0};
-        return true;
-    }
-    return cli_records(v->cli, v->link.client, "machines", pool, a, out, code);
-}
-
 struct status cluster_view_ca(struct cli *cli, uint64_t *ca, struct errmsg *msg)
 {
     char *pem = NULL;

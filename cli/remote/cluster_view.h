@@ -36,10 +36,6 @@ NODISCARD struct status cluster_view_command(const struct cli *cli, struct child
  * few seconds while more are absent than in the last list. A failure is printed, with *code set. */
 bool cluster_view_nodes(struct cluster_view *v, struct arena *a, struct records *out, int *code);
 
-/* The machines of a pool, or with "" of all pools: none in a cluster that has no pools. Otherwise
- * as cli_records. */
-bool cluster_view_machines(struct cluster_view *v, const char *pool, struct arena *a,
-                           struct records *out, int *code);
 /* The context's CA certificate, as host_facts_ca gives it. */
 NODISCARD struct status cluster_view_ca(struct cli *cli, uint64_t *ca, struct errmsg *msg);
 

@@ -40,7 +40,6 @@ const char HOST_FACTS_SCRIPT[] =
     "    installed) echo \"$package=$version\" ;;\n"
     "    *) echo \"$package=broken\" ;;\n"
     "    esac\n"
-    "    dpkg --compare-versions \"$version\" gt \"$1\" && echo newer=1\n"
     "done\n"
     "data=/var/lib/skep/scheduler\n"
     "for role in scheduler agent web; do\n"
@@ -151,7 +150,6 @@ static void line_take(const struct line *l, struct host_facts *f)
     f->systemd |= strcmp(l->key, "systemd") == 0;
     f->has_log |= strcmp(l->key, "log") == 0;
     f->has_ca_key |= strcmp(l->key, "ca_key") == 0;
-    f->has_newer |= strcmp(l->key, "newer") == 0;
     f->time_s = strcmp(l->key, "time") == 0 ? strtoull(l->value, NULL, 10) : f->time_s;
     f->free_kib = strcmp(l->key, "free") == 0 ? strtoull(l->value, NULL, 10) : f->free_kib;
     for (size_t i = 0; i < PACKAGES; i++) {

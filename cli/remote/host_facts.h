@@ -46,7 +46,6 @@ struct host_facts {
     bool systemd;
     bool has_log;    /* a scheduler's data directory holds a Raft log */
     bool has_ca_key; /* which a scheduler gets once it is a member */
-    bool has_newer;  /* an installed package is newer than the version that the script was given */
     uint64_t time_s, free_kib;
     char installed[PACKAGES][FACT_BYTES]; /* the version; "broken" when half installed */
     struct role_facts roles[HOST_ROLES];

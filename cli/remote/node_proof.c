@@ -20,8 +20,8 @@ enum step_result node_proof_begin(struct node_proof *before, struct cluster_view
     struct records gpus = {.rows_count = 0};
     const struct status s = cluster_view_ask(v, "gpus", node, &gpus, &item->why);
     *before = proof_of(&gpus);
-    /* An old leader does not know the question, and a node may not have joined. */
-    return s.code == STATUS_INVALID || s.code == STATUS_NOT_FOUND ? STEP_DONE : step_of_request(s);
+    /* The node may not have joined. */
+    return s.code == STATUS_NOT_FOUND ? STEP_DONE : step_of_request(s);
 }
 
 static enum step_result gpus_await(const struct node_proof *before, const struct records *gpus,

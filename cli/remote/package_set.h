@@ -23,7 +23,7 @@ enum package_source {
 struct package_set {
     enum package_source source;
     char version[FACT_BYTES], architecture[FACT_BYTES]; /* architecture: empty with SOURCE_HOSTS */
-    unsigned cluster_version; /* the highest that the build reads; 0: its packages do not say */
+    unsigned cluster_version; /* the highest that the build reads; 0: not known */
     unsigned present;         /* PACKAGE_BITs */
     struct buffer files[PACKAGES];
     int bundles[1 << PACKAGES]; /* by PACKAGE_BITs: those files in a row; -1: not made yet */

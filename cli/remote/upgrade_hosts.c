@@ -207,7 +207,8 @@ int upgrade_hosts_find(struct cluster_view *v, const struct records *members,
     gateways_read(&s, &names);
     struct status st = search_prepare(&s, &msg);
     int code = status_is_ok(st) ? CLI_DONE : cli_fail(st, msg.text);
-    if (code == CLI_DONE && cluster_view_machines(v, "", &a, &s.machines, &code)) {
+    if (code == CLI_DONE &&
+        cli_records(v->cli, v->link.client, "machines", "", &a, &s.machines, &code)) {
         code = role_search(&s, HOST_SCHEDULER, members);
         code = code == CLI_DONE ? role_search(&s, HOST_AGENT, nodes) : code;
         code = code == CLI_DONE ? role_search(&s, HOST_WEB, &s.gateways) : code;

@@ -1,19 +1,18 @@
 #include "cli/remote/upgrade_plan.h"
 
+#include "cli/client/health.h"
+#include "cli/client/oldest_release.h"
 #include "cli/common/usable_nodes.h"
 #include "cli/remote/cluster_view.h"
+#include "proto/version.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
-/* Packages name their cluster version from this one on. */
-enum { VERSION_OF_LABELED_PACKAGES = 7 };
-
 bool upgrade_build_matches(const char *reported, const char *version)
 {
-    size_t size = strlen(reported);
-    return size == 0 || version[0] == '\0' || strcmp(reported, version) == 0 ||
-           (strncmp(reported, version, size) == 0 && version[size] == '+');
+    return version[0] == '\0' || strcmp(reported, version) == 0;
 }
 
 /* NULL: the host does not have the role. */
@@ -120,46 +119,113 @@ void upgrade_plan_make(struct remote_hosts *hosts, const struct records *members
     qsort(hosts->items, hosts->count, sizeof(struct rolling_item *), by_stage);
 }
 
-/* Older packages do not say what they read. A downgrade to them is known to work while a scheduler
- * runs them, or while the last upgrade is not finalized. */
-static bool unlabeled_may_read(const struct remote_hosts *hosts, const struct records *members,
-                               const char *version, unsigned long cluster_version)
+/* ---- Whether it may ---- */
+
+/* Parses "21" or "21-22". A member that is not connected has neither, which gives zeros. */
+static struct version_range protocol_of(const struct record *member)
 {
-    bool downgrade = false;
-    for (size_t i = 0; i < hosts->count; i++) {
-        const struct remote_host *h = remote_host_of(hosts->items[i]);
-        const struct record *member = row_of(h, HOST_SCHEDULER, members);
-        if (member == NULL) {
-            continue;
+    char *end;
+    const uint32_t min = (uint32_t)strtoul(record_value(member, "protocol"), &end, 10);
+    return (struct version_range){min, *end == '-' ? (uint32_t)strtoul(end + 1, NULL, 10) : min};
+}
+
+static bool build_is_too_old(const char *build)
+{
+    return build[0] != '\0' && strverscmp(build, OLDEST_RELEASE) < 0;
+}
+
+static struct status daemon_refuse(const char *role, const char *name, const char *build,
+                                   const char *remedy, struct errmsg *msg)
+{
+    return status_fail(msg, STATUS_UNSUPPORTED,
+                       "%s %.63s (Skep %.47s) is older than " OLDEST_RELEASE
+                       ": %s; " OLDEST_RELEASE_DIRECTLY,
+                       role, name, build, remedy);
+}
+
+static struct status schedulers_check(const struct records *members, struct errmsg *msg)
+{
+    for (size_t i = 0; i < members->rows_count; i++) {
+        const struct record *m = &members->rows[i];
+        const uint32_t reads = protocol_of(m).max;
+        if (reads != 0 && reads < VERSION_OLDEST) {
+            return daemon_refuse("scheduler", record_value(m, "name"), record_value(m, "build"),
+                                 OLDEST_RELEASE_THROUGH, msg);
         }
-        const char *reads = record_value(member, "protocol"), *dash = strchr(reads, '-');
-        if (is_current(h, member, NULL, version) ||
-            strtoul(dash == NULL ? reads : dash + 1, NULL, 10) > cluster_version) {
-            return true;
-        }
-        downgrade |= h->facts.has_newer;
     }
-    return !downgrade;
+    const uint64_t has = record_number(members->rows, "cluster_version");
+    if (has < VERSION_OLDEST) {
+        return status_fail(msg, STATUS_UNSUPPORTED,
+                           "the cluster has version %" PRIu64 ", and this skep needs version %d: "
+                           "run skep cluster finalize when all daemons run " OLDEST_RELEASE
+                           "; " OLDEST_RELEASE_DIRECTLY,
+                           has, VERSION_OLDEST);
+    }
+    return status_ok();
+}
+
+/* The leader also counts the last machine of each pool, since the next may get the same build. */
+static struct status agents_check(const struct record *member, const struct records *nodes,
+                                  struct errmsg *msg)
+{
+    const uint64_t oldest = record_number(member, "oldest_agent_version");
+    if (oldest == 0 || oldest >= VERSION_OLDEST) {
+        return status_ok();
+    }
+    for (size_t i = 0; i < nodes->rows_count; i++) {
+        const struct record *n = &nodes->rows[i];
+        if (build_is_too_old(record_value(n, "build"))) {
+            return daemon_refuse("node", record_value(n, "name"), record_value(n, "build"),
+                                 "upgrade all nodes to " OLDEST_RELEASE " first, or remove them",
+                                 msg);
+        }
+    }
+    return status_fail(msg, STATUS_UNSUPPORTED,
+                       "an agent, or the last machine of a pool, is older than " OLDEST_RELEASE
+                       ": upgrade all nodes to " OLDEST_RELEASE " first, and let each pool start a "
+                       "machine with it; " OLDEST_RELEASE_DIRECTLY);
+}
+
+/* The leader tells only the builds of gateways, and not their versions. */
+static struct status gateways_check(const struct record *member, struct errmsg *msg)
+{
+    struct arena a = {0};
+    const struct records gateways = health_gateways(member, "web_builds", &a);
+    struct status s = status_ok();
+    for (size_t i = 0; i < gateways.rows_count && status_is_ok(s); i++) {
+        const char *build = record_value(&gateways.rows[i], "state");
+        if (build_is_too_old(build)) {
+            s = daemon_refuse("gateway", record_value(&gateways.rows[i], "name"), build,
+                              "upgrade all gateways to " OLDEST_RELEASE " first", msg);
+        }
+    }
+    arena_close(&a);
+    return s;
 }
 
 struct status upgrade_plan_check(const struct remote_hosts *hosts, const struct records *members,
-                                 const struct package_set *p, struct errmsg *msg)
+                                 const struct records *nodes, const struct package_set *p,
+                                 struct errmsg *msg)
 {
-    unsigned long has = strtoul(record_value(&members->rows[0], "cluster_version"), NULL, 10);
-    unsigned version = p->cluster_version;
-    for (size_t i = 0; i < hosts->count && version == 0 && p->source == SOURCE_HOSTS; i++) {
-        version = remote_host_of(hosts->items[i])->facts.kept_reads;
+    TRY(schedulers_check(members, msg));
+    const uint64_t has = record_number(members->rows, "cluster_version");
+    unsigned reads = p->cluster_version;
+    for (size_t i = 0; i < hosts->count && reads == 0 && p->source == SOURCE_HOSTS; i++) {
+        reads = remote_host_of(hosts->items[i])->facts.kept_reads;
     }
-    bool reads = version != 0 ? version >= has
-                              : has < VERSION_OF_LABELED_PACKAGES &&
-                                    unlabeled_may_read(hosts, members, p->version, has);
-    return reads
-               ? status_ok()
-               : status_fail(msg, STATUS_UNSUPPORTED,
-                             "cannot downgrade to %s: the cluster is finalized at cluster version "
-                             "%lu, which that build %s; to go back, restore an earlier backup "
-                             "into a new cluster",
-                             p->version, has,
-                             version != 0 || has >= VERSION_OF_LABELED_PACKAGES ? "does not read"
-                                                                                : "may not read");
+    if (reads < has) {
+        return status_fail(msg, STATUS_UNSUPPORTED,
+                           "cannot downgrade to %s: the cluster is finalized at cluster version "
+                           "%" PRIu64 ", which that build does not read; to go back, restore an "
+                           "earlier backup into a new cluster",
+                           p->version, has);
+    }
+    /* The oldest release still serves older daemons, so going to it cuts none off. A leader that
+     * refuses them has none left to cut off. */
+    const struct record *leader = records_find(members, "leader", "true");
+    if (reads == VERSION_OLDEST || (leader != NULL && protocol_of(leader).min >= VERSION_OLDEST)) {
+        return status_ok();
+    }
+    TRY(agents_check(members->rows, nodes, msg));
+    return gateways_check(members->rows, msg);
 }

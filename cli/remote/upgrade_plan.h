@@ -20,8 +20,7 @@ enum upgrade_stage {
     STAGE_LOST,    /* a lost node whose host does not answer */
 };
 
-/* Whether a daemon that reports this build runs the packages of this version. Older daemons report
- * only the release, or nothing. */
+/* Whether a daemon that reports this build runs the packages of this version. "": any version. */
 bool upgrade_build_matches(const char *reported, const char *version);
 
 /* Gives each examined host its stage and action, and sorts the hosts by stage. members and nodes
@@ -29,9 +28,11 @@ bool upgrade_build_matches(const char *reported, const char *version);
 void upgrade_plan_make(struct remote_hosts *hosts, const struct records *members,
                        const struct records *nodes, const char *version);
 
-/* UNSUPPORTED when the packages' schedulers cannot read the cluster's version. */
+/* UNSUPPORTED when the packages' schedulers cannot read the cluster's version, or when that version
+ * or a daemon is from before VERSION_OLDEST. msg then names the ways to upgrade. */
 NODISCARD struct status upgrade_plan_check(const struct remote_hosts *hosts,
                                            const struct records *members,
-                                           const struct package_set *p, struct errmsg *msg);
+                                           const struct records *nodes, const struct package_set *p,
+                                           struct errmsg *msg);
 
 #endif

@@ -163,7 +163,7 @@ static enum step_result step_node_back(void *data, struct rolling_item *item)
     return result;
 }
 
-/* The host's own word, which also covers gateways and builds that do not report themselves. */
+/* The host's own word, which also covers gateways. */
 static enum step_result step_services(void *data, struct rolling_item *item)
 {
     struct upgrade *u = data;

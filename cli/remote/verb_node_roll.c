@@ -123,11 +123,6 @@ static enum step_result step_begin(void *data, struct rolling_item *item)
         return result;
     }
     (void)snprintf(n->boot, sizeof n->boot, "%s", record_value(row, "boot"));
-    if (n->boot[0] == '\0' && r->options->no_restart == 0) {
-        return step_because(item, STEP_FAILED,
-                            "the leader does not report restarts of agents; "
-                            "upgrade the schedulers, or give --no-restart");
-    }
     n->changed = true;
     if (r->options->no_drain != 0) {
         return STEP_DONE;
@@ -403,8 +398,8 @@ static int nodes_select(struct roll *r)
     const char *pool = r->options->pool;
     int code = CLI_DONE;
     if (cluster_view_nodes(&r->view, &nodes_arena, &nodes, &code) &&
-        (pool == NULL ||
-         cluster_view_machines(&r->view, pool, &machines_arena, &machines, &code))) {
+        (pool == NULL || cli_records(r->view.cli, r->view.link.client, "machines", pool,
+                                     &machines_arena, &machines, &code))) {
         struct status s = status_ok();
         r->items =
             mem_must(arena_zalloc(&r->arena, nodes.rows_count + 1, sizeof(struct rolling_item *)));

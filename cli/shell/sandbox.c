@@ -17,13 +17,6 @@ static pthread_mutex_t hold_lock = PTHREAD_MUTEX_INITIALIZER;
 struct status sandbox_create(struct sandbox *s, struct client *c, struct errmsg *msg)
 {
     const bool has_options = hold_options_are_set(&s->options);
-    /* It would ignore the options, or run the function's handler. */
-    if (client_leader_reads(c) < (has_options ? HOLD_OPTIONS_VERSION : HOLD_VERSION)) {
-        return status_fail(msg, STATUS_UNSUPPORTED,
-                           "the cluster is too old for %s: upgrade the schedulers%s first",
-                           has_options ? "these options" : "shells",
-                           client_has_gateway(c) ? " and skep-web" : "");
-    }
     char key[SPAWN_KEY_BYTES_MAX + 1];
     TRY(idempotency_key_make(key, msg));
     const struct message m = {.type = MESSAGE_SPAWN,
@@ -54,19 +47,6 @@ static void wait_tell(struct sandbox *s, const struct outcome *o)
     }
 }
 
-/* A scheduler or gateway that does not know the option drops it without an error. */
-static struct status revision_check(const struct sandbox *s, struct errmsg *msg)
-{
-    const char *wanted = s->options.revision;
-    char runs[DIGEST_STRING_BYTES];
-    digest_format(&s->revision, runs);
-    return wanted == NULL ||
-                   (!digest_is_zero(&s->revision) && strncmp(runs, wanted, strlen(wanted)) == 0)
-               ? status_ok()
-               : status_fail(msg, STATUS_UNSUPPORTED,
-                             "the cluster is too old for --revision: upgrade it first");
-}
-
 /* NOT_LEADER: a change of the leader has ended the hold. */
 static struct status hold_await(struct sandbox *s, struct client *c, struct errmsg *msg)
 {
@@ -94,7 +74,6 @@ static struct status hold_await(struct sandbox *s, struct client *c, struct errm
         s->instance = o->instance;
         s->revision = o->revision;
         s->canary = o->canary;
-        status = revision_check(s, msg);
     }
     arena_close(&a);
     return status;

@@ -15,15 +15,14 @@ struct sandbox {
      * May be NULL. */
     bool (*gives_up)(const struct sandbox *s);
     struct id128 hold, instance;
-    struct digest revision; /* of the instance; zero if the leader is too old to tell */
+    struct digest revision; /* of the instance */
     struct digest canary;   /* of the function when the instance was found; zero: no release */
     bool told;              /* why it waits */
 };
 
 /* Spawns the hold, and sets s->hold. */
 NODISCARD struct status sandbox_create(struct sandbox *s, struct client *c, struct errmsg *msg);
-/* Waits for the instance, and sets s->instance. Standard error gets the reason of a long wait.
- * UNSUPPORTED: the instance does not run the revision of the options. */
+/* Waits for the instance, and sets s->instance. Standard error gets the reason of a long wait. */
 NODISCARD struct status sandbox_await(struct sandbox *s, struct client *c, struct errmsg *msg);
 /* Waits for your sandbox s->hold, and sets s->instance, and s->function to `function`. It never
  * creates one. NOT_FOUND; FAILED: it has ended. */

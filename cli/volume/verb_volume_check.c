@@ -101,7 +101,7 @@ static struct status node_check(struct check *c, const struct record *node, stru
         row_add(c, "mount", name,
                 available          ? ""
                 : state[0] != '\0' ? state
-                                   : SHARED_SETTING " is not set, or the agent is too old",
+                                   : SHARED_SETTING " is not set",
                 false);
     }
     if (available && c->nodes[1] == NULL && node_is_usable_by(node, c->space, c->confined)) {

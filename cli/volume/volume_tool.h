@@ -32,7 +32,6 @@ struct volume_tool {
     char id[VOLUME_ID_BYTES + 1]; /* random; the end of the function's name */
     bool answered;
     bool told;           /* what the command waits for */
-    bool has_lease;      /* false before cluster version 20 */
     uint64_t renewed_ms; /* Unix */
     struct arena arena;
     struct bytes data; /* that the last answer has brought; in the arena */

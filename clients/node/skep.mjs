@@ -20,7 +20,7 @@ import { setImmediate as turn } from "node:timers/promises";
 import tls from "node:tls";
 import { types } from "node:util";
 
-export const version = "0.3.0";
+export const version = "0.4.0";
 
 // The API's limits.
 const PAYLOAD_BYTES_MAX = 4 << 20; // also of a part

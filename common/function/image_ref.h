@@ -13,7 +13,7 @@
 /* Of the erofs file. The number of its chunks is bounded too (common/store/image_map.h), so only a
  * file in chunks of the largest size reaches this. */
 #define IMAGE_BYTES_MAX (UINT64_C(256) << 30)
-/* The same before IMAGE_LARGE_VERSION. A file of this size never has too many chunks. */
+/* The same in a stored log before version 21. A file of this size never has too many chunks. */
 #define IMAGE_SMALL_BYTES_MAX (UINT64_C(32) << 30)
 /* Of a file that has fixed-size chunks. */
 #define IMAGE_FIXED_BYTES_MAX (UINT64_C(4) << 30)
@@ -27,9 +27,7 @@ enum {
     IMAGE_ENV_MAX = 64,   /* variables of an image's configuration */
     IMAGE_WORDS_MAX = 64, /* of its entrypoint */
     IMAGE_TEXT_BYTES_MAX = 4096,
-    IMAGE_STACK_MAX = 128,     /* an image, and those that it lies on */
-    IMAGE_STACKS_VERSION = 20, /* of the cluster and the agent */
-    IMAGE_LARGE_VERSION = 21,  /* the same */
+    IMAGE_STACK_MAX = 128, /* an image, and those that it lies on */
 };
 
 /* In skep.yaml: the node's own root. */

@@ -16,7 +16,7 @@
 #define TEXT(path_, field) FIELD(path_, MANIFEST_TEXT, field), .text_field = #field
 #define SWITCH(path_, field)                                                                       \
     FIELD(path_, MANIFEST_SWITCH, field), .text_field = #field, .default_text = "no",              \
-                                          .flags = KEY_FIELD_OPTIONAL, WORDS("yes", "no")
+                                          WORDS("yes", "no")
 #define LIST(path_, kind_, field, min_, max_)                                                      \
     FIELD(path_, MANIFEST_##kind_, field), .size = sizeof *((RECORD *)NULL)->field,                \
                                            .count_offset = offsetof(RECORD, field##_count),        \

@@ -187,7 +187,7 @@ uint64_t spec_rate_nano(const struct function_spec *spec)
     return spec->rate_milli * MANIFEST_RATE_MILLI + spec->rate_rest;
 }
 
-/* From 0.1/s on, thousandths are precise to 1%, and every cluster version can store them. */
+/* From 0.1/s on, thousandths are precise to 1%. Finer rates would change revisions. */
 static void rate_set(struct function_spec *spec, uint64_t nano)
 {
     spec->rate_milli = (uint32_t)(nano / MANIFEST_RATE_MILLI);
@@ -399,7 +399,7 @@ static struct status schedules_show(const struct function_spec *spec, struct buf
 
 #define PACKAGES(kind_)                                                                            \
     LIST("packages." #kind_, TEXTS, packages_##kind_, 0, PACKAGES_MAX),                            \
-        .flags = KEY_MAY_BE_FILE | KEY_FIELD_OPTIONAL, .bytes_max = PACKAGES_TEXT_BYTES_MAX,       \
+        .flags = KEY_MAY_BE_FILE, .bytes_max = PACKAGES_TEXT_BYTES_MAX,                            \
         .check = packages_entry_check, .expected = "a file name or a list of packages",            \
         .text_field = "packages_" #kind_
 
@@ -497,17 +497,16 @@ const struct manifest_key manifest_keys[] = {
              "Without them, the function runs the entry point of its `image`."},
     {TEXT("handler", handler), .bytes_max = 511, .flags = KEY_STORED_LOOSE,
      .help = "`FILE.py:FUNCTION` or `FILE.py:CLASS.METHOD` for Python, `./PROGRAM` for C."},
-    {TEXT("python", python), .bytes_max = 255, .check = interpreter_check,
-     .flags = KEY_FIELD_OPTIONAL, .default_help = "`python3` on the image's `PATH`",
+    {TEXT("python", python), .bytes_max = 255, .check = interpreter_check, .default_help = "`python3` on the image's `PATH`",
      .help = "Interpreter: an absolute path, or a name on `PATH`."},
     {TEXT("arguments", arguments), WORDS("payload", "named"), .default_text = "payload",
-     .flags = KEY_ZERO_IS_DEFAULT | KEY_FIELD_OPTIONAL,
+     .flags = KEY_ZERO_IS_DEFAULT,
      .help = "`named` passes the keys of a JSON object as keyword arguments. Python only."},
     {NUMBER("batch.max", batch_max, COUNT, 1, 1000), .default_help = "no batching",
-     .flags = KEY_ZERO_IS_UNSET | KEY_FIELD_OPTIONAL,
+     .flags = KEY_ZERO_IS_UNSET,
      .help = "Maximum number of inputs that the handler gets as one list. Python only."},
     {NUMBER("batch.wait", batch_wait_ms, DURATION, 0, 60 * SECOND), .default_number = 0,
-     .flags = KEY_WITH_SECTION | KEY_FIELD_OPTIONAL,
+     .flags = KEY_WITH_SECTION,
      .help = "How long the first input of a batch waits for others, even if the handler is free."},
     {LIST("command", TEXTS, command, 1, MANIFEST_COMMAND_ARGS_MAX), .bytes_max = 4095,
      .flags = KEY_ZERO_IS_UNSET | KEY_STORED_LOOSE, .expected = "a list, such as [./program, arg]",
@@ -515,7 +514,7 @@ const struct manifest_key manifest_keys[] = {
      .help = "Program and arguments. Each invocation is a process that reads stdin and writes "
              "stdout. `scaling.concurrency` must be 1."},
     {LIST("server", TEXTS, server, 1, MANIFEST_COMMAND_ARGS_MAX), .bytes_max = 4095,
-     .flags = KEY_ZERO_IS_UNSET | KEY_FIELD_OPTIONAL, .expected = "a list, such as [node, app.js]",
+     .flags = KEY_ZERO_IS_UNSET, .expected = "a list, such as [node, app.js]",
      .text_field = "server", .show_text = server_show,
      .help = "Program and arguments of an HTTP server that listens on `$PORT` or `$SKEP_SOCKET`."},
     {TEXT("image", image), .default_text = IMAGE_DEFAULT, .flags = KEY_ZERO_IS_DEFAULT,
@@ -524,23 +523,23 @@ const struct manifest_key manifest_keys[] = {
              "[image](../guides/images.md), `docker://NAME` in a registry, `./Dockerfile`, or "
              "[`skep:debian`](../guides/builds.md#the-default-base-image). "
              "`default` is the node's own."},
-    {LIST("image_source", TEXTS, image_source, 0, 1), .flags = KEY_DERIVED | KEY_FIELD_OPTIONAL,
+    {LIST("image_source", TEXTS, image_source, 0, 1), .flags = KEY_DERIVED,
      .check = registry_reference_check, .text_field = "image_source"},
-    {TEXT("build.from", build_from), .flags = KEY_DERIVED | KEY_FIELD_OPTIONAL,
+    {TEXT("build.from", build_from), .flags = KEY_DERIVED,
      .bytes_max = PACKAGES_TEXT_BYTES_MAX, .check = build_keys_from_check,
      .shown_if = spec_is_built},
     {LIST("build.args", PAIRS, build_args, 0, 64), .bytes_max = MANIFEST_ENV_VALUE_BYTES_MAX,
      .flags = KEY_SENSITIVE, .check_pair = manifest_env_check,
      .help = "Values for the `ARG` instructions of the Dockerfile."},
-    {TEXT("build.context", build_context), .flags = KEY_ZERO_IS_DEFAULT | KEY_FIELD_OPTIONAL,
+    {TEXT("build.context", build_context), .flags = KEY_ZERO_IS_DEFAULT,
      .bytes_max = PACKAGES_TEXT_BYTES_MAX, .check = build_keys_context_check,
      .shown_if = spec_has_context, .default_help = "the function's directory",
      .help = "Subdirectory from which the Dockerfile and the steps copy, such as `./api`."},
-    {TEXT("build.target", build_target), .flags = KEY_FIELD_OPTIONAL, .bytes_max = 127,
+    {TEXT("build.target", build_target), .bytes_max = 127,
      .check = ascii_check, .shown_if = spec_has_dockerfile, .default_help = "the last stage",
      .help = "Stage of the Dockerfile that becomes the image."},
     {LIST("build.steps", RECORDS, build_steps, 0, MANIFEST_STEPS_MAX), .entry = build_keys_of_step,
-     .flags = KEY_SHORTHAND | KEY_FIELD_OPTIONAL, .expected = "a list, such as [make install]",
+     .flags = KEY_SHORTHAND, .expected = "a list, such as [make install]",
      .number_field = "build_steps", .shown_if = spec_is_built,
      .help = "[Build steps](../guides/builds.md) that change the image, or else `skep:debian`. A "
              "text is short for `{run: TEXT}`."},
@@ -552,19 +551,18 @@ const struct manifest_key manifest_keys[] = {
      .help = "Debian packages, or a file that lists them. An `image` must have apt."},
     {PACKAGES(npm), .help = "npm packages, or a `package.json`."},
     {LIST("packages.scripts", TEXTS, packages_scripts, 0, PACKAGES_MAX),
-     .flags = KEY_FIELD_OPTIONAL,
      .bytes_max = PACKAGES_TEXT_BYTES_MAX, .check = packages_script_check,
      .expected = "a list of npm packages, such as [better-sqlite3]",
      .text_field = "packages_scripts",
      .help = "npm packages whose install scripts run during the deploy."},
-    {LIST("packages.models", TEXTS, packages_models, 0, LAYERS_MAX), .flags = KEY_FIELD_OPTIONAL,
+    {LIST("packages.models", TEXTS, packages_models, 0, LAYERS_MAX),
      .bytes_max = PACKAGES_TEXT_BYTES_MAX, .check = packages_model_check,
      .expected = "a list of models, such as [sentence-transformers/all-MiniLM-L6-v2]",
      .text_field = "packages_models",
      .help = "Models of the Hugging Face Hub, or directories with weights."},
     {SWITCH("packages.isolated", packages_isolated),
      .help = "Hides the node's Python packages from the function."},
-    {LIST("layers", PAIRS, layers, 0, LAYERS_MAX), .flags = KEY_DERIVED | KEY_FIELD_OPTIONAL,
+    {LIST("layers", PAIRS, layers, 0, LAYERS_MAX), .flags = KEY_DERIVED,
      .check_pair = packages_layer_check, .text_field = "layers"},
 
     {NUMBER("resources.cpu", cpu_millis, CPU, 10, 1024000), .stored = {1, 1024000},
@@ -573,7 +571,7 @@ const struct manifest_key manifest_keys[] = {
      .help = "CPUs of an instance: `[REQUEST, LIMIT]`, or one value for both, such as `500m` or "
              "`1.5`. LIMIT may be `auto`. See [CPU and memory](../guides/resources.md)."},
     {NUMBER("resources.cpu.limit", cpu_limit_millis, CPU, 10, CPU_LIMIT_NONE),
-     .flags = KEY_DERIVED | KEY_ZERO_IS_UNSET | KEY_FIELD_OPTIONAL,
+     .flags = KEY_DERIVED | KEY_ZERO_IS_UNSET,
      .shown_if = has_cpu_limit, .show_number = spec_cpu_limit, .show_text = cpu_limit_show},
     {NUMBER("resources.memory", memory_bytes, BYTES, MANIFEST_MEMORY_BYTES_MIN,
             MANIFEST_MEMORY_BYTES_MAX), .default_number = MANIFEST_MEMORY_BYTES_DEFAULT,
@@ -584,11 +582,11 @@ const struct manifest_key manifest_keys[] = {
              "`auto`."},
     {NUMBER("resources.memory.limit", memory_limit_bytes, BYTES, MANIFEST_MEMORY_BYTES_MIN,
             MANIFEST_MEMORY_BYTES_MAX),
-     .flags = KEY_DERIVED | KEY_ZERO_IS_UNSET | KEY_FIELD_OPTIONAL,
+     .flags = KEY_DERIVED | KEY_ZERO_IS_UNSET,
      .show_number = memory_limit_number, .show_text = memory_limit_show},
     {.path = "resources.sized_by_gpus", .kind = MANIFEST_NUMBER, .unit = UNIT_COUNT,
      .offset = offsetof(struct function_spec, sizes_omitted), .size = sizeof(uint32_t),
-     .range = {0, UINT32_MAX}, .flags = KEY_DERIVED | KEY_FIELD_OPTIONAL,
+     .range = {0, UINT32_MAX}, .flags = KEY_DERIVED,
      .text_field = "sized_by_gpus", .shown_if = is_sized_by_gpus, .show_text = sized_by_gpus_show},
     {NUMBER("resources.tmp", tmp_bytes, BYTES, 64 * KIB, MANIFEST_TMP_BYTES_MAX),
      .stored = {0, 16 * TIB},
@@ -602,7 +600,7 @@ const struct manifest_key manifest_keys[] = {
      .help = "Lets the function open pseudo-terminals. [Shells](../guides/sandboxes.md) and "
              "gVisor always can."},
     {NUMBER("resources.disk", disk_bytes, BYTES, VOLUME_BYTES_MIN, VOLUME_BYTES_MAX),
-     .flags = KEY_ZERO_IS_UNSET | KEY_FIELD_OPTIONAL, .default_help = "none",
+     .flags = KEY_ZERO_IS_UNSET, .default_help = "none",
      .help = "Size of the instance's scratch disk at `/scratch`."},
     {NUMBER("resources.processes", processes_max, COUNT, 1, 4096), .stored = {1, 32768},
      .default_number = MANIFEST_PROCESSES_DEFAULT,
@@ -637,16 +635,16 @@ const struct manifest_key manifest_keys[] = {
      .default_help = "1; 64 with `web` or `server`; with `batch`, twice `batch.max` minus 1",
      .help = "Invocations that an instance serves concurrently."},
     {NUMBER("scaling.idle", idle_ms, DURATION, 100, DAY), .stored = {100, 30 * DAY},
-     .default_number = 60 * SECOND, .default_text = "auto", .flags = KEY_TEXT_OPTIONAL,
+     .default_number = 60 * SECOND, .default_text = "auto",
      .text_field = "idle_setting", .show_text = idle_show,
      .help = "Idle time after which an instance may stop. `auto` learns the time from the "
              "function's load."},
     {TEXT("scaling.warm", warm), WORDS("low", "normal", "high"), .default_text = "normal",
-     .flags = KEY_ZERO_IS_DEFAULT | KEY_FIELD_OPTIONAL,
+     .flags = KEY_ZERO_IS_DEFAULT,
      .help = "How much memory `idle: auto` spends to avoid cold starts."},
     {NUMBER("scaling.queue", queue_max, COUNT, 1, MANIFEST_QUEUE_MAX), .default_number = 1000,
      .help = "Calls that may wait for an instance. Further calls are rejected."},
-    {NUMBER("scaling.buffer", scale_buffer, COUNT, 0, 1000), .flags = KEY_FIELD_OPTIONAL,
+    {NUMBER("scaling.buffer", scale_buffer, COUNT, 0, 1000),
      .help = "Idle instances to keep ready while the function has work."},
     {SWITCH("scaling.ignore_errors", ignore_errors),
      .help = "Errors and HTTP statuses from 500 on never get an instance "
@@ -666,7 +664,7 @@ const struct manifest_key manifest_keys[] = {
              "instance stops."},
     {NUMBER("stream_grace", stream_grace_ms, DURATION, 100, MANIFEST_STREAM_GRACE_MS_MAX),
      .default_number = MANIFEST_STREAM_GRACE_MS_DEFAULT,
-     .flags = KEY_ZERO_IS_DEFAULT | KEY_FIELD_OPTIONAL,
+     .flags = KEY_ZERO_IS_DEFAULT,
      .help = "Time that open streams and WebSockets get when a replacement or a higher priority "
              "[needs their instance's capacity](../guides/scaling.md#when-an-instance-leaves)."},
 
@@ -706,21 +704,21 @@ const struct manifest_key manifest_keys[] = {
      .help = "Cron schedules that spawn durable invocations."},
     {NUMBER("sandbox.max", sandbox_max, COUNT, 1, MANIFEST_SCALE_MAX_MAX),
      .default_number = HOLD_MAX_DEFAULT,
-     .flags = KEY_WITH_SECTION | KEY_ZERO_IS_UNSET | KEY_FIELD_OPTIONAL,
+     .flags = KEY_WITH_SECTION | KEY_ZERO_IS_UNSET,
      .help = "Maximum number of [sandboxes](../guides/sandboxes.md) and shells."},
     {TEXT("sandbox.invokers", sandbox_invokers), WORDS("yes", "no"), .default_text = "yes",
-     .flags = KEY_ZERO_IS_DEFAULT | KEY_FIELD_OPTIONAL,
+     .flags = KEY_ZERO_IS_DEFAULT,
      .shown_if = has_sandbox_section, .default_help = "`yes` with any `sandbox` section",
      .help = "Lets invokers create sandboxes, and requires `isolation`. Deployers always can."},
     {NUMBER("sandbox.idle", sandbox_idle_ms, DURATION, 5 * SECOND, 24 * 3600 * SECOND),
-     .default_number = HOLD_IDLE_MS_DEFAULT, .flags = KEY_ZERO_IS_DEFAULT | KEY_FIELD_OPTIONAL,
+     .default_number = HOLD_IDLE_MS_DEFAULT, .flags = KEY_ZERO_IS_DEFAULT,
      .help = "A sandbox ends after this time without a call or a running command."},
     {TEXT("data_class", data_class), WORDS("public", "internal", "phi"), .default_text = "internal",
      .help = "Classification of payloads. `phi` is protected health information."},
     {TEXT("isolation", isolation), WORDS("cell", "gvisor"), .default_text = "cell",
      .flags = KEY_ZERO_IS_DEFAULT, .check = isolation_offered,
      .help = "Sandbox type. `gvisor` runs only on nodes that have [gVisor](../operate/gvisor.md)."},
-    {TEXT("root", root), WORDS("writable", "read-only"), .flags = KEY_FIELD_OPTIONAL,
+    {TEXT("root", root), WORDS("writable", "read-only"),
      .show_text = root_show,
      .default_help = "writable for an image's entry point, a built image, and a `sandbox` with an "
                      "image",
@@ -728,7 +726,7 @@ const struct manifest_key manifest_keys[] = {
              "users. It also excludes nodes that cannot mount such a root, which the default "
              "only avoids."},
     {TEXT("code", code), WORDS("/app", "/opt/code"), .default_text = "/app",
-     .flags = KEY_ZERO_IS_DEFAULT | KEY_FIELD_OPTIONAL, .shown_if = spec_code_is_apart,
+     .flags = KEY_ZERO_IS_DEFAULT, .shown_if = spec_code_is_apart,
      .help = "Where the function's directory is mounted. `/opt/code` "
              "[leaves `/app` to the image](../guides/images.md#keep-the-images-app)."},
     {TEXT("snapshot", snapshot), WORDS("none", "memory"), .default_text = "none",
@@ -736,13 +734,13 @@ const struct manifest_key manifest_keys[] = {
      .help = "`memory` starts instances from a [memory snapshot](../guides/cold-starts.md). Not "
              "with `command` or `data_class: phi`."},
     {LIST("before_snapshot", TEXTS, before_snapshot, 1, MANIFEST_HOOK_WORDS_MAX),
-     .bytes_max = MANIFEST_ENV_VALUE_BYTES_MAX, .flags = KEY_ZERO_IS_UNSET | KEY_FIELD_OPTIONAL,
+     .bytes_max = MANIFEST_ENV_VALUE_BYTES_MAX, .flags = KEY_ZERO_IS_UNSET,
      .expected = "a list, such as [./sleep.sh, $PORT]", .text_field = "before_snapshot",
      .show_text = before_snapshot_show,
      .help = "A server's [command](../guides/cold-starts.md#hooks-of-a-server) that runs "
              "before the snapshot is taken."},
     {LIST("after_restore", TEXTS, after_restore, 1, MANIFEST_HOOK_WORDS_MAX),
-     .bytes_max = MANIFEST_ENV_VALUE_BYTES_MAX, .flags = KEY_ZERO_IS_UNSET | KEY_FIELD_OPTIONAL,
+     .bytes_max = MANIFEST_ENV_VALUE_BYTES_MAX, .flags = KEY_ZERO_IS_UNSET,
      .expected = "a list, such as [./wake.sh, $PORT]", .text_field = "after_restore",
      .show_text = after_restore_show,
      .help = "A server's [command](../guides/cold-starts.md#hooks-of-a-server) that runs "
@@ -752,20 +750,20 @@ const struct manifest_key manifest_keys[] = {
      .text_field = "env_names", .show_text = env_show,
      .help = "Environment variables. Names must not start with `SKEP_`."},
     {LIST("secrets", RECORDS, secrets, 0, MANIFEST_SECRETS_MAX), .entry = secret_keys,
-     .flags = KEY_SHORTHAND | KEY_FIELD_OPTIONAL,
+     .flags = KEY_SHORTHAND,
      .expected = "a list of secret names, such as [db]",
      .text_field = "secrets", .show_text = secrets_show,
      .help = "[Secrets](../guides/secrets.md) of the function's namespace. The entry `db` is short "
              "for `{name: db}` and becomes the file `/run/secrets/db`."},
     {LIST("volumes", RECORDS, volumes, 0, VOLUMES_MAX), .entry = volume_keys,
-     .flags = KEY_KEYED | KEY_FIELD_OPTIONAL,
+     .flags = KEY_KEYED,
      .expected = "a mapping of paths to volumes, such as {/models: {cache: weights, size: 10Gi}}",
      .text_field = "volumes", .show_text = volumes_show,
      .help = "[Volumes](../guides/volumes.md) by their paths in the cell."},
     {FIELD("application", MANIFEST_TEXT, application), .check = volumes_name_check,
      .help = "Name of an [application](../guides/calling-functions.md#applications), whose "
              "functions may call each other. A deploy deletes those that have left the manifest."},
-    {LIST("calls", TEXTS, calls, 0, MANIFEST_CALLS_MAX), .flags = KEY_FIELD_OPTIONAL,
+    {LIST("calls", TEXTS, calls, 0, MANIFEST_CALLS_MAX),
      .expected = "a list of function names, such as [square, shop/resize]", .check = callee_check,
      .text_field = "calls",
      .help = "[Functions that this function may call](../guides/calling-functions.md). A name "
@@ -806,18 +804,18 @@ const struct manifest_key manifest_keys[] = {
      .help = "A response or WebSocket ends after this time without a byte in either direction. "
              "Where `timeout` applies, the time counts from the first byte of the body."},
     {TEXT("web.ready", web_ready), .check = web_ready_check, .bytes_max = WEB_PATH_BYTES_MAX,
-     .default_help = "`http`", .flags = KEY_FIELD_OPTIONAL, .shown_if = spec_is_server,
+     .default_help = "`http`", .shown_if = spec_is_server,
      .help = "When a `server` is ready. `http`: `GET /` gets any status but 503. A path, such as "
              "`/health`: a GET of that path gets 2xx, and a server whose path "
              "[keeps failing](../guides/web-apps.md#health) later is replaced. `port`: the server "
              "accepts a connection."},
     {NUMBER("web.port", web_port, COUNT, 1, UINT16_MAX),
-     .flags = KEY_ZERO_IS_UNSET | KEY_FIELD_OPTIONAL, .shown_if = has_web_port,
+     .flags = KEY_ZERO_IS_UNSET, .shown_if = has_web_port,
      .default_help = "`$PORT`, or the image's exposed port",
      .help = "The [port](../guides/images.md#the-port) of a `server` that gets the requests. It "
              "does not change a `PORT` that the image or `env` sets."},
     {TEXT("web.metrics", web_metrics), .check = web_metrics_check, .bytes_max = WEB_PATH_BYTES_MAX,
-     .flags = KEY_ZERO_IS_DEFAULT | KEY_FIELD_OPTIONAL, .shown_if = has_web_metrics,
+     .flags = KEY_ZERO_IS_DEFAULT, .shown_if = has_web_metrics,
      .help = "The path at which a `server` has Prometheus metrics, such as `/metrics`. Skep "
              "[offers them for each instance](../operate/monitoring.md#a-servers-own-metrics) to "
              "those who may view the function."},
@@ -825,7 +823,7 @@ const struct manifest_key manifest_keys[] = {
      .help = "Sends all requests of a client to [the same instance]"
 "(../guides/web-apps.md#sessions)."},
     {NUMBER("web.connections", web_connections, COUNT, 1, WEB_CONNECTIONS_DEFAULT),
-     .flags = KEY_ZERO_IS_UNSET | KEY_FIELD_OPTIONAL, .shown_if = is_web,
+     .flags = KEY_ZERO_IS_UNSET, .shown_if = is_web,
      .default_help = "900; none with `scaling.concurrency`",
      .help = "WebSockets and long GET responses that an instance serves in addition to "
              "`scaling.concurrency`."},

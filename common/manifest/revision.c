@@ -7,7 +7,7 @@
 struct status manifest_revision(const struct function_spec *spec, struct digest *out)
 {
     struct buffer encoded = {0};
-    /* A manifest without scaling.idle has the same revision in every cluster version. */
+    /* A manifest without scaling.idle keeps the revision that it had before `auto` existed. */
     struct function_spec named = *spec;
     named.idle_auto = false;
     named.files_digest = (struct bytes){0};

@@ -177,19 +177,3 @@ uint32_t spec_sizes_fix(struct function_spec *spec, uint32_t resources)
     }
     return changed;
 }
-
-void spec_sizes_clear_optional(struct function_spec *spec)
-{
-    if (omits(spec, SIZE_MEMORY)) {
-        spec->memory_limit_bytes = 0;
-    }
-    if (omits(spec, SIZE_CPU)) {
-        spec->cpu_limit_millis = 0;
-    }
-    if (omits(spec, SIZE_TMP_EXEC) && spec->gpu_count == 0) {
-        spec->tmp_exec = false;
-    }
-    /* The leader clears SIZE_MEMORY once the request has proved too small. */
-    const bool needs_its_part = omits(spec, SIZE_MEMORY_BY_GPUS) && !omits(spec, SIZE_MEMORY);
-    spec->sizes_omitted = needs_its_part ? SIZE_MEMORY_BY_GPUS : 0;
-}

@@ -1,15 +1,13 @@
 /* The requests and limits of a function, and the defaults of the sizes that its manifest omits.
  *
- * The loader fills in the defaults that every cluster version can store. A deploy to a cluster of
- * SIZES_VERSION replaces them with spec_sizes_default, so stored revisions never change.
+ * The loader fills in the defaults that revisions from before cluster version 20 have. A deploy
+ * replaces them with spec_sizes_default, so stored revisions never change.
  *
  * Thread: any; no state. */
 #ifndef COMMON_MANIFEST_SIZES_H
 #define COMMON_MANIFEST_SIZES_H
 
 #include "proto/message.h"
-
-enum { SIZES_VERSION = 20, SIZES_BY_GPUS_VERSION = 21 }; /* of the cluster and of an agent */
 
 /* The bits of function_spec.sizes_omitted. */
 enum size_key {
@@ -42,15 +40,12 @@ struct node_size {
 /* omitted: bits of enum size_key. */
 void spec_sizes_default(struct function_spec *spec, uint32_t omitted);
 /* Lets the omitted sizes of a function with GPUs follow its part of the node, and lets its
- * compilers use its kernel cache. Call it after spec_sizes_default, for a cluster of
- * SIZES_BY_GPUS_VERSION. */
+ * compilers use its kernel cache. Call it after spec_sizes_default. */
 void spec_sizes_follow_gpus(struct function_spec *spec);
 /* Makes request and limit equal, for the resources (SIZE_MEMORY, SIZE_CPU) of which the namespace
  * has a quota. A default limit becomes the request, and a stated limit stays. Returns those
  * changed. */
 uint32_t spec_sizes_fix(struct function_spec *spec, uint32_t resources);
-/* Removes the defaults that an older agent may ignore. It then takes each request as the limit. */
-void spec_sizes_clear_optional(struct function_spec *spec);
 
 /* Returns the path of the volume that keeps the function's compiled GPU kernels, or NULL. */
 const char *spec_kernel_cache(const struct function_spec *spec);

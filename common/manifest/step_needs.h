@@ -23,8 +23,6 @@
 /* The variable with the logins for pulling images. No step gets it, except as a secret. */
 #define STEP_REGISTRY_LOGIN "DOCKER_AUTH_CONFIG"
 
-enum { STEP_READ_ONLY_VERSION = 21 }; /* of the cluster, for a step's read-only volumes */
-
 /* The usual disk is a quarter of the builders' largest, so that concurrent steps leave space for
  * their layers in the namespace's share. A step that has filled it asks for the larger. */
 enum { STEP_DISK_USUAL = 1, STEP_DISK_LARGER = 2 };

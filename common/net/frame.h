@@ -23,7 +23,7 @@ enum frame_kind {
     FRAME_FAULT_POLL = 4,
     FRAME_FAULT_STOP = 5,
     /* Parts of one data frame, between which other frames may come. The reader joins them, and
-     * answers FRAME_DATA in the place of the last. Only for peers of version 20 or later. */
+     * answers FRAME_DATA in the place of the last. */
     FRAME_PIECE = 6,
     FRAME_LAST_PIECE = 7,
 };

@@ -28,7 +28,6 @@ enum {
     LANES_OF_PEER_MAX = 64,   /* served to one role and name */
     LANE_IDLE_MS = 30 * 1000, /* of a client's silence, until the server closes the lane */
     LANE_REVIEW_MS = 100,
-    LANES_VERSION = 21, /* of programs that serve lanes */
 };
 
 struct lane;
@@ -52,7 +51,7 @@ struct lane_target {
     const atomic_bool *canceled; /* ends any wait once it is true; outlives the lane; may be NULL */
 };
 
-/* Blocks. Also UNSUPPORTED: the peer is too old for lanes, has too many, or serves none to us. */
+/* Blocks. Also UNSUPPORTED: the peer has too many lanes, or serves none to us. */
 NODISCARD struct status lane_dial(struct lane **out, struct lanes *lanes,
                                   const struct lane_target *target, struct errmsg *msg);
 /* For dialled lanes. NULL is fine. */

@@ -57,8 +57,7 @@ static struct status reason_read(struct lane *l, struct frame_reader *reader,
         TRY(frame_reader_next(reader, &frame, &is_whole, NULL));
     }
     if (frame.kind != FRAME_BYE || frame.payload.size == 0) {
-        (void)snprintf(out, FRAME_BYE_BYTES_MAX + 1, "it is too old");
-        return status_ok();
+        return status_of(STATUS_INVALID);
     }
     CHECK(frame.payload.size <= FRAME_BYE_BYTES_MAX);
     memcpy(out, frame.payload.data, frame.payload.size);
@@ -67,8 +66,8 @@ static struct status reason_read(struct lane *l, struct frame_reader *reader,
     return status_ok();
 }
 
-/* A peer that serves no lane treats the connection as a link, and begins with a frame: a farewell
- * with the reason, or a heartbeat if the peer does not know lanes. */
+/* A peer that serves no lane treats the connection as a link, and sends a farewell with the
+ * reason. */
 static struct status greeting_read(struct lane *l, struct errmsg *msg)
 {
     uint8_t greeting[LANE_GREETING_BYTES];

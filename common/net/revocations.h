@@ -6,8 +6,6 @@
  *     ROLE/NAME#FAMILY    all but those of that family: the name was given anew
  *     FAMILY-FAMILY       all certificates of the families in that range, both ends included
  *
- * Older agents do not know the last two forms.
- *
  * Thread: the loop's. */
 #ifndef COMMON_NET_REVOCATIONS_H
 #define COMMON_NET_REVOCATIONS_H

@@ -25,8 +25,9 @@ enum {
        behind. */
     PKI_BACKDATE_S = 300,
     PKI_VALID_S = 45 * 24 * 3600, /* of the certificates that schedulers sign */
-    PKI_WEEK_S =
-        7 * 24 * 3600, /* the same in older clusters; a shorter lifetime is an operator's */
+    /* The lifetime of some certificates from before cluster version 20. A shorter lifetime is an
+     * operator's choice. */
+    PKI_WEEK_S = 7 * 24 * 3600,
 };
 #define PKI_VALID_S_MAX (INT64_C(100) * 366 * 86400)
 

@@ -5,8 +5,8 @@
  * each receiver notices a gap. A sender may begin an item while its offset is below its credit,
  * which is ITEM_WINDOW_BYTES at first. The final receiver raises the credit as it consumes items.
  * A credit may also have an extra, by which the window has grown (common/stream_window.h). Each
- * daemon on the way lowers the extra to what its budget allows, and an older one drops it. So a
- * stream has at most a window, its extra and one item in flight.
+ * daemon on the way lowers the extra to what its budget allows. So a stream has at most
+ * a window, its extra and one item in flight.
  *
  * Thread: any; no shared state. */
 #ifndef COMMON_RUNNER_ITEM_KIND_H

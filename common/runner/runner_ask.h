@@ -59,8 +59,7 @@ enum {
     RUNNER_ASK_HTTP = 32,   /* the payload is an HTTP request, and the output its response */
     RUNNER_ASK_UPLOAD = 64, /* the input, or the request's body, follows as items (upload.h) */
     RUNNER_ASK_FLAGS = 127,
-    /* The priority of a call or result whose runner takes a failure's output. It is no flag,
-     * because older agents refuse unknown flags. */
+    /* The priority of a call or result whose runner takes a failure's output. */
     RUNNER_ASK_TAKES_FAILURE_OUTPUT = 1,
     RUNNER_SMALL_OUTPUT_BYTES = 4096,
     RUNNER_ANSWER_EXISTING = 1, /* the spawn's key was known */

@@ -6,8 +6,8 @@
  *                       versions of an image share them; an entry is a digest and a 32-bit
  *                       little-endian size
  *
- * Since cluster version 9 the schedulers store content-defined chunks, which only agents of that
- * version can fetch. Before version 21, the record of a small image also needs fixed-size lists.
+ * New images have content-defined chunks. Records from before cluster version 21 may have
+ * fixed-size lists, alone or beside those.
  *
  * Thread: any; no shared state. */
 #ifndef COMMON_STORE_IMAGE_MAP_H
@@ -17,7 +17,6 @@
 #include "common/function/image_ref.h"
 
 enum {
-    IMAGE_CONTENT_VERSION = 9, /* of the cluster, and of agents */
     IMAGE_CONTENT_BYTES_MIN = 32 << 10,
     IMAGE_CONTENT_ENTRY_BYTES = DIGEST_BYTES + 4,
     IMAGE_CONTENT_LIST_CHUNKS = IMAGE_CHUNK_BYTES / IMAGE_CONTENT_ENTRY_BYTES,

@@ -16,9 +16,6 @@
 
 #include "common/store/image_map.h"
 
-/* Of the cluster and the agent. It also ends the need for fixed-size lists. */
-enum { IMAGE_NAME_VERSION = 21 };
-
 /* Computes the digest of the second kind. The chunks must be content-defined. NOMEM. */
 NODISCARD struct status image_name_of_map(const struct image_map *m, struct digest *out);
 /* Whether the digest is that of these lists. */

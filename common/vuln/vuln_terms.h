@@ -11,7 +11,6 @@
 enum vuln_severity { VULN_UNRATED, VULN_LOW, VULN_MEDIUM, VULN_HIGH, VULN_CRITICAL };
 
 enum {
-    VULNS_VERSION = 8, /* of the cluster */
     VULN_ID_BYTES_MAX = 63,
     VULN_TEXT_BYTES_MAX = 214,     /* of each other text; npm allows names of this length */
     VULN_REPORT_MATCHES_MAX = 500, /* in one message */

@@ -5,7 +5,7 @@
  *     CLUSTER-20270131T083000Z-INDEX.no-payloads.skepbackup
  *
  * Names tell when a backup was made and from which state, and sort so. `since` is the spawn of its
- * oldest invocation; with the first form it has none, or is of a cluster before RETENTION_VERSION.
+ * oldest invocation; with the first form it has none, or was made by a build without retention.
  * What has another name, or another cluster's, is neither listed nor removed. The objects that
  * backups share are in the directory CLUSTER.objects (object_store.h).
  *

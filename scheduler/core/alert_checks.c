@@ -96,7 +96,7 @@ static void check_access(struct core *c, struct core_time now)
 {
     const struct access *a = &c->catalog.access;
     const uint64_t now_ms = core_rights_ms(c, now);
-    /* Before ACCESS_VERSION_HOLDERS, the binding is the only record of an emergency. */
+    /* Before version 10, the binding is the only record of an emergency. */
     for (const struct access_binding *b = a->of_cluster; b != NULL; b = b->cluster_next) {
         if (b->until_ms > now_ms && strcmp(b->by, ACCESS_BY_EMERGENCY) == 0) {
             emergency_raise(c, now, b->user->name, b->reason);

@@ -198,8 +198,8 @@ void core_peer_carry(struct core *c, uint64_t peer, uint64_t gateway);
 void core_peer_host(struct core *c, uint64_t peer, const char *host);
 /* The hash of the token of a peer that is open; zero if it has shown a certificate. */
 const struct digest *core_peer_token(const struct core *c, uint64_t peer);
-/* What a user has said in his hello: without it, he gets no notices. */
-void core_user_speaks(struct core *c, uint64_t peer, uint32_t version_max);
+/* Lets the peer get notices. The session of a token at a gateway gets none. */
+void core_user_takes_notices(struct core *c, uint64_t peer);
 /* Whether the peer waits for a call or an outcome. */
 bool core_peer_waits(const struct core *c, uint64_t peer);
 /* Judges a message of a user, before anybody acts on it (gate.h). True: go on. False: it was
@@ -344,7 +344,7 @@ struct scrape_target {
     uint64_t term;    /* of this leader */
     const char *path; /* web.metrics; borrowed until the next event */
 };
-/* Finds where such a request goes. NOT_FOUND, UNAVAILABLE; UNSUPPORTED for an older agent. */
+/* Finds where such a request goes. NOT_FOUND, UNAVAILABLE. */
 NODISCARD struct status core_scrape_target(const struct core *c, struct core_time now,
                                            const struct metrics_query *q, struct scrape_target *out,
                                            struct errmsg *msg);

@@ -125,14 +125,14 @@ static void check_node(const struct core *c, const struct node *n)
     for (const struct instance *i = n->instances; i != NULL; i = i->node_next) {
         CHECK(i->node == n);
         cpu += i->cpu_released ? 0 : i->cpu_millis;
-        CHECK_IMPLIES(i->cpu_released, n->idle_frees_cpu && !instance_works(i));
+        CHECK_IMPLIES(i->cpu_released, !instance_works(i));
         memory += i->memory_bytes;
         count++;
         stopping += i->state == INSTANCE_STOPPING;
     }
     CHECK(cpu == fleet_node_use(n->placed).cpu_millis);
     CHECK(memory == fleet_node_use(n->placed).memory_bytes);
-    CHECK_IMPLIES(n->idle_frees_cpu && node_ready(n) && cpu > n->cpu_millis, n->look.next != NULL);
+    CHECK_IMPLIES(node_ready(n) && cpu > n->cpu_millis, n->look.next != NULL);
     CHECK(count == n->instances_count);
     CHECK(stopping == n->stopping);
     const struct catalog_node *known = catalog_node_find(&c->catalog, n->name);

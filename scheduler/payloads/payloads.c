@@ -118,7 +118,7 @@ static void refuse_for_space(struct payloads *p, uint64_t peer, const struct mes
 
 /* ---- Jobs ---- */
 
-/* Older schedulers ignore a HAVE without a request, and delete the copy as an orphan. */
+/* A scheduler that misses this HAVE deletes its copy as an orphan. */
 static void job_withdraw(struct payload_job *job)
 {
     for (size_t i = 0; i < job->copies_count; i++) {

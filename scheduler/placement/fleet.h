@@ -92,8 +92,6 @@ void fleet_group_free(struct fleet *f, struct fleet_group *g);
  * is not read again; NULL: the function starts none. image: NULL without one. */
 void fleet_group_ask(struct fleet *f, struct fleet_group *g, const struct function_spec *spec,
                      const struct digest *revision, const struct digest *image);
-/* From the next fleet_group_ask on, agents need at least this version, whatever the spec says. */
-void fleet_group_need_version(struct fleet_group *g, uint32_t version);
 /* Which nodes the group's namespace uses. None uses the nodes that are reserved for another. */
 enum fleet_reach {
     FLEET_REACH_COMMON,    /* it has no reserved nodes */

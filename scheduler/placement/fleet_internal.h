@@ -136,7 +136,6 @@ struct fleet_group {
     bool asks;
     bool arrived;                /* the packer has counted its next instance */
     uint64_t floor, floor_since; /* see fleet_choose.c */
-    uint32_t version_min;        /* of agents, beside what the spec needs */
     enum fleet_reach reach;
     struct ask ask;
     struct tag *name;

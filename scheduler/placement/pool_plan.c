@@ -423,7 +423,6 @@ struct plan_need *plan_need_add(struct pool_plan *p, const struct plan_need *nee
     *n = *need;
     n->group = fleet_group_new(p->fleet, n->function);
     n->volumes = spec_has_volumes(spec) ? volumes_keep(&p->arena, spec) : NULL;
-    fleet_group_need_version(n->group, real->version_min);
     fleet_group_reach(n->group, real->reach);
     fleet_group_ask(p->fleet, n->group, spec, revision, NULL);
     DL_APPEND(p->needs, n);

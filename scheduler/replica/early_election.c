@@ -5,7 +5,7 @@
 enum {
     TURNS_PER_HEARTBEAT = 4, /* between the first requests of two voters */
     ASKS_PER_HEARTBEAT = 2,
-    /* An older build grants a pre-vote only after one election timeout of silence. */
+    /* A voter that notices no closed connection grants a pre-vote only after one timeout. */
     ELECTION_TIMEOUTS_MAX = 2,
 };
 

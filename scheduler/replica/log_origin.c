@@ -1,5 +1,6 @@
 #include "scheduler/replica/log_origin.h"
 
+#include "proto/version.h"
 #include "scheduler/replica/wire_head.h"
 
 enum { FIRST_ENTRY = 1 }; /* the configuration that a bootstrap writes */
@@ -28,30 +29,24 @@ void log_origin_start(struct log_origin *o, struct id128 drawn)
         uint32_t kind = st.last_index > FIRST_ENTRY ? CLUSTER_ID_UPGRADING : CLUSTER_ID_PROPOSED;
         change(o, &(struct log_origin_record){.cluster = {.id = drawn, .kind = kind}});
     } else if (!cluster_id_has_log(&o->record.cluster) && st.last_index > FIRST_ENTRY + st.term) {
-        /* More than a barrier for each term: an older build has run here in the meantime. */
+        /* More than a barrier for each term: a build without IDs has written this log. */
         change_kind(o, CLUSTER_ID_UPGRADING);
-    }
-}
-
-static void wait_for_leader(struct log_origin *o)
-{
-    if (o->record.cluster.kind == CLUSTER_ID_PROPOSED) {
-        change_kind(o, CLUSTER_ID_WAITING);
     }
 }
 
 bool log_origin_meet(struct log_origin *o, const struct cluster_id *peer)
 {
     const struct cluster_id *own = &o->record.cluster;
+    if (peer->kind == CLUSTER_ID_NONE) {
+        return false;
+    }
     if (cluster_id_has_log(own) || !cluster_id_has_log(peer)) {
         return !cluster_id_conflicts(own, peer);
     }
-    if (peer->kind == CLUSTER_ID_NONE) {
-        o->older_peer = true;
-    } else if (id_compare(own->id, peer->id) == 0) {
+    if (id_compare(own->id, peer->id) == 0) {
         change(o, &(struct log_origin_record){.cluster = *peer}); /* We took part in it. */
-    } else {
-        wait_for_leader(o);
+    } else if (own->kind == CLUSTER_ID_PROPOSED) {
+        change_kind(o, CLUSTER_ID_WAITING);
     }
     return true;
 }
@@ -73,11 +68,7 @@ static void follow(struct log_origin *o, const struct cluster_id *leader, const 
         return;
     }
     struct log_origin_record to = o->record;
-    if (leader->kind == CLUSTER_ID_NONE) {
-        to.cluster.kind = CLUSTER_ID_UPGRADING;
-    } else {
-        to.cluster = *leader;
-    }
+    to.cluster = *leader;
     if (joins) {
         to.catch_up_term = m->term;
         to.catch_up_index = m->index;
@@ -108,17 +99,10 @@ static bool are_equals(const struct log_origin *o, const struct cluster_id *peer
                : own->kind == CLUSTER_ID_PROPOSED && peer->kind == CLUSTER_ID_PROPOSED;
 }
 
-static bool admits_candidate(struct log_origin *o, const struct cluster_id *peer,
+static bool admits_candidate(const struct log_origin *o, const struct cluster_id *peer,
                              const struct wire_head *m)
 {
     const struct log_origin_record *r = &o->record;
-    if (peer->kind == CLUSTER_ID_NONE && !cluster_id_has_log(&r->cluster)) {
-        /* Only its request shows whether an older build has a log. */
-        if (m->index > FIRST_ENTRY) {
-            wait_for_leader(o);
-        }
-        return r->cluster.kind == CLUSTER_ID_PROPOSED;
-    }
     return are_equals(o, peer) &&
            (m->log_term > r->catch_up_term ||
             (m->log_term == r->catch_up_term && m->index >= r->catch_up_index));
@@ -170,9 +154,7 @@ bool log_origin_sends(struct log_origin *o, const struct cluster_id *peer, struc
         return false;
     }
     if (head.type == WIRE_VOTE) {
-        /* An older build cannot refuse another bootstrap, so it has to lead this one. */
-        bool defers = !cluster_id_has_log(own) && o->older_peer;
-        return are_equals(o, peer) && !defers && o->record.catch_up_term == 0;
+        return are_equals(o, peer) && o->record.catch_up_term == 0;
     }
     if (head.type == WIRE_APPEND || head.type == WIRE_PART) {
         return cluster_id_has_log(own) || are_equals(o, peer);
@@ -188,7 +170,7 @@ void log_origin_lead(struct log_origin *o, uint32_t cluster_version)
     }
     if (!cluster_id_has_log(&to.cluster)) {
         to.cluster.kind = CLUSTER_ID_BOOTSTRAPPED;
-    } else if (to.cluster.kind == CLUSTER_ID_UPGRADING && cluster_version >= CLUSTER_ID_VERSION) {
+    } else if (to.cluster.kind == CLUSTER_ID_UPGRADING && cluster_version >= VERSION_OLDEST) {
         to.cluster.kind = CLUSTER_ID_UPGRADED;
     }
     if (to.cluster.kind != o->record.cluster.kind || o->record.catch_up_term != 0) {

@@ -6,7 +6,7 @@
  *     empty disk -> PROPOSED --commits as leader, or meets its ID as permanent--> BOOTSTRAPPED
  *                      | meets a peer with a log
  *                   WAITING --is sent entries--> the leader's ID and kind
- *     log without an ID -> UPGRADING --leads at CLUSTER_ID_VERSION, or follows--> UPGRADED
+ *     log without an ID -> UPGRADING --leads after the migration, or follows--> UPGRADED
  *
  * Every member draws an ID at its first start. Until its ID is permanent, a member stores the ID of
  * a leader before it takes that leader's entries. So once an entry is committed, a majority has the
@@ -40,13 +40,12 @@ struct log_origin {
     void (*changed)(void *data);
     void *data;
     bool failed;
-    bool older_peer; /* a peer runs a build without IDs, and may have a log */
 };
 
 /* Call it after the replica is opened and before its first turn, with the fields above `failed`
  * set. `drawn` is a new random ID, used if the log has none. */
 void log_origin_start(struct log_origin *o, struct id128 drawn);
-/* Takes note of the ID in a peer's hello. False: the peer has another history. */
+/* Takes note of the ID in a peer's hello. False: the peer has another history, or names no ID. */
 bool log_origin_meet(struct log_origin *o, const struct cluster_id *peer);
 /* Whether the replica may be given this message. */
 bool log_origin_admits(struct log_origin *o, uint64_t from_id, const struct cluster_id *peer,

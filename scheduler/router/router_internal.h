@@ -77,7 +77,6 @@ struct router_permit {
 struct router_link {
     uint64_t handle, boot;
     struct identity who;
-    uint32_t reads; /* the highest version that its agent speaks; 0: not known */
     bool stopping;
     bool silent;     /* for SILENCE_SHORT_MS, so it gets no new call */
     bool leaderless; /* its agent hears no leader, for longer than an election explains */
@@ -121,8 +120,8 @@ struct router_call {
 struct router {
     struct router_env env;
     uint64_t term, leader_session, rights_index, offline_ms; /* as in the last news */
-    bool leader_takes_nested, owner_takes_nested;
-    uint64_t session;       /* counts the changes of the first two */
+    bool owner_takes_nested;
+    uint64_t session;       /* counts the changes of term and leader_session */
     uint64_t heard_us;      /* from a leader; 0: never */
     uint64_t checked_index; /* up to which the permits of all open calls have been judged */
     uint64_t swept_us, looked_us;
@@ -151,7 +150,7 @@ static inline bool router_has_leader(const struct router *r, struct router_time 
 
 static inline bool router_takes_nested(const struct router *r)
 {
-    return r->leader_takes_nested && r->owner_takes_nested;
+    return router_is_on(r) && r->owner_takes_nested;
 }
 
 #define ROUTER_LATE_TEXT "the call timed out before an instance had a free slot"

@@ -217,14 +217,12 @@ static void silences_begin(struct router *r, struct router_time now)
 
 /* ---- Messages and time ---- */
 
-/* An agent before version 20 sends neither its lease nor its clock. */
 static void lease_note(struct router *r, struct router_time now, struct router_link *l,
                        const struct heartbeat *h)
 {
-    const bool unleased = !h->leased && h->clock_us != 0;
-    l->unleased_us = !unleased ? 0 : l->unleased_us != 0 ? l->unleased_us : now.mono_us;
+    l->unleased_us = h->leased ? 0 : l->unleased_us != 0 ? l->unleased_us : now.mono_us;
     r->leaderless_links -= l->leaderless;
-    l->leaderless = unleased && now.mono_us - l->unleased_us >= LEADERLESS_US;
+    l->leaderless = !h->leased && now.mono_us - l->unleased_us >= LEADERLESS_US;
     r->leaderless_links += l->leaderless;
 }
 
@@ -266,8 +264,6 @@ void router_link_receive(struct router *r, struct router_time now, uint64_t link
     }
     if (l != NULL && m->type == MESSAGE_HEARTBEAT) {
         heartbeat_take(r, now, l, m);
-    } else if (l != NULL && m->type == MESSAGE_HELLO) {
-        l->reads = m->hello.version_max;
     } else if (c != NULL && c->link == l) {
         router_call_receive(r, now, c, m);
         /* Its cancel may have overtaken it. */

@@ -133,7 +133,6 @@ static void news_take(struct router *r, struct router_time now, const struct mes
     r->leader_session = m->router_news.session;
     r->rights_index = m->router_news.rights_index;
     r->offline_ms = m->router_news.offline_ms;
-    r->leader_takes_nested = m->router_news.nested;
     r->heard_us = now.mono_us;
 }
 

@@ -47,7 +47,7 @@ static struct session *session_of(struct server *s, struct session *agent, struc
     } else {
         core_token_open(s->core, p->handle, &p->who, &owner->token);
     }
-    core_user_speaks(s->core, p->handle, p->speaks.max);
+    core_user_takes_notices(s->core, p->handle);
     return p;
 }
 

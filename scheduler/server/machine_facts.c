@@ -22,7 +22,7 @@ static const char *text_copy(struct gathering *g, const char *text, size_t size)
     return mem_must(arena_text(g->arena, text, size));
 }
 
-/* An older daemon names no machine. */
+/* A daemon that can read neither a machine ID nor a boot ID names no machine. */
 static uint64_t machine_of(const struct gathering *g, const struct session *p)
 {
     if (p->machine != 0) {

@@ -2,6 +2,7 @@
 
 #include "common/seal/payload_name.h"
 #include "common/seal/payload_seal.h"
+#include "proto/stored_versions.h"
 #include "scheduler/core/invocations/payload_parts.h"
 #include "scheduler/payloads/payloads.h"
 #include "scheduler/server/archive/backup_make.h"
@@ -12,9 +13,6 @@
 
 #include <stdio.h>
 #include <string.h>
-
-/* Since which version of the cluster files have names that need the key. */
-enum { NAMES_VERSION = 3 };
 
 /* ---- The environment ---- */
 
@@ -188,10 +186,11 @@ static void each_named(void *data, void (*fn)(void *arg, const struct digest *pa
     core_payloads(s->core, fn, arg);
 }
 
+/* A state of format 1 has payloads with plain names, which are renamed after its migration. */
 static bool names_keyed(void *data)
 {
     const struct server *s = data;
-    return core_cluster_version(s->core) >= NAMES_VERSION;
+    return core_cluster_version(s->core) >= VERSION_5;
 }
 
 static bool in_use(void *data, const struct digest *payload)

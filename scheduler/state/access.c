@@ -143,6 +143,9 @@ void access_binding_put(struct access *a, const struct access_binding *like)
     if (access_scope_is_cluster(&b->scope)) {
         DL_APPEND2(a->of_cluster, b, cluster_prev, cluster_next);
     }
+    if (b->delegated) {
+        DL_APPEND2(a->delegated, b, delegated_prev, delegated_next);
+    }
     HASH_ADD(hh, a->bindings, id, sizeof b->id, b);
 }
 
@@ -157,6 +160,9 @@ void access_binding_free(struct access *a, struct access_binding *b)
     }
     if (access_scope_is_cluster(&b->scope)) {
         DL_DELETE2(a->of_cluster, b, cluster_prev, cluster_next);
+    }
+    if (b->delegated) {
+        DL_DELETE2(a->delegated, b, delegated_prev, delegated_next);
     }
     HASH_DEL(a->bindings, b);
     mem_free(b);

@@ -68,19 +68,6 @@ enum permission {
 #define ACCESS_BY_EMERGENCY "(emergency)"
 
 enum {
-    ACCESS_VERSION = 5, /* of the cluster */
-    /* The cluster version from which on certificate holders are recorded, tokens end with their
-     * creators, and token names are per namespace. */
-    ACCESS_VERSION_HOLDERS = 6,
-    /* The cluster version of access reviews, private namespaces and the reader roles. */
-    ACCESS_VERSION_REVIEWS = 8,
-    /* The cluster version of functions' bindings, personal tokens, verified email addresses and the
-     * list of users' certificates. */
-    ACCESS_VERSION_PRINCIPALS = 15,
-    /* The cluster version from which on each deployer of a function has a separate binding. */
-    ACCESS_VERSION_DEPLOYERS = 16,
-    /* The cluster version from which on an invitation creates a user. */
-    ACCESS_VERSION_INVITATIONS = 21,
     ACCESS_REVISIONS_MAX = 10, /* of one binding */
     ACCESS_NAMESPACES_MAX = 10000,
     ACCESS_ROLES_MAX = 256,
@@ -138,8 +125,8 @@ struct access_namespace {
     uint64_t time_ms;
     bool is_private; /* see access_private.h */
     bool gvisor;     /* every current revision in it asks for gVisor */
-    /* When it last became private; 0: it is not, or did before ACCESS_VERSION_PRIVATE_TIME. It
-     * matters only for functions of before ACCESS_VERSION_PRINCIPALS. */
+    /* When it last became private; 0: it is not, or did before version 10. It matters only for
+     * functions of before version 19. */
     uint64_t private_ms;
     /* The last time that an outsider gave access to the private namespace; 0: never. */
     uint64_t opened_ms;
@@ -169,8 +156,9 @@ struct access_binding {
     bool delegated;
     struct digest revisions[ACCESS_REVISIONS_MAX];
     size_t revisions_count;
-    struct access_binding *prev, *next;                 /* of its holding */
-    struct access_binding *cluster_prev, *cluster_next; /* of access.of_cluster */
+    struct access_binding *prev, *next;                     /* of its holding */
+    struct access_binding *cluster_prev, *cluster_next;     /* of access.of_cluster */
+    struct access_binding *delegated_prev, *delegated_next; /* of access.delegated */
     UT_hash_handle hh;
 };
 
@@ -255,12 +243,13 @@ struct access {
     bool inherit;          /* who joins without a grant gets the roles of the join token's maker */
     uint64_t lowered_ms;   /* when the mode was lowered from enforce; 0: it is not lowered */
     uint64_t emergency_ms; /* the latest of all users; derived from them */
-    uint64_t reviews_ms;   /* when the cluster reached ACCESS_VERSION_REVIEWS; 0: it has not */
+    uint64_t reviews_ms;   /* when the cluster reached version 10; 0: it has not */
     struct access_namespace *namespaces;
     struct access_role *roles; /* beside those built in */
     struct access_user *users;
     struct access_binding *bindings;
     struct access_binding *of_cluster; /* those whose scope is the cluster */
+    struct access_binding *delegated;  /* those that are delegated, in the order of `bindings` */
     struct access_token *tokens, *tokens_by_hash;
     struct access_token_user *token_users; /* the oldest first */
     struct sso *sso;                       /* sso.h; NULL: single sign-on was never set up */

@@ -2,6 +2,7 @@
  * right that ended while the command was on its way gives nothing. */
 #include "common/manifest/web.h"
 #include "proto/drill.h"
+#include "proto/stored_versions.h"
 #include "scheduler/state/access_callers.h"
 #include "scheduler/state/access_clock.h"
 #include "scheduler/state/access_internal.h"
@@ -286,13 +287,10 @@ static struct status apply_role_put(struct catalog *c, const struct command *cmd
     TRY(name_parse("role", put->name, strlen(put->name), &name, msg));
     TRY(role_own(c, name.text, &r, msg));
     TRY(access_rights_parse(put->may, put->may_count, &rights, msg));
-    if ((rights & MAY(EXERCISE_RUN)) != 0 && catalog_cluster_version(c) < EXERCISE_VERSION) {
+    if ((rights & (MAY(EXERCISE_RUN) | MAY(FUNCTION_PUBLISH))) != 0 &&
+        catalog_cluster_version(c) < VERSION_10) {
         return status_fail(msg, STATUS_INVALID,
-                           "exercise.run needs cluster version 7; see skep cluster finalize");
-    }
-    if ((rights & MAY(FUNCTION_PUBLISH)) != 0 && catalog_cluster_version(c) < WEB_VERSION) {
-        return status_fail(msg, STATUS_INVALID,
-                           "function.publish needs cluster version 9; see skep cluster finalize");
+                           "exercise.run and function.publish need cluster version %d", VERSION_10);
     }
     if (rights == 0) {
         return status_fail(msg, STATUS_INVALID, "a role needs a permission: --may function.read");
@@ -586,10 +584,9 @@ static struct status apply_used(struct catalog *c, const struct command *cmd, st
             continue;
         }
         if (!status_is_ok(access_use_parse(use, &key, NULL)) ||
-            (key.permission == PERMISSION_EXERCISE_RUN &&
-             catalog_cluster_version(c) < EXERCISE_VERSION) ||
-            (key.permission == PERMISSION_FUNCTION_PUBLISH &&
-             catalog_cluster_version(c) < WEB_VERSION) ||
+            ((key.permission == PERMISSION_EXERCISE_RUN ||
+              key.permission == PERMISSION_FUNCTION_PUBLISH) &&
+             catalog_cluster_version(c) < VERSION_10) ||
             use_is_stale(c, &key, use->time_ms)) {
             continue;
         }

@@ -3,6 +3,7 @@
 #include "common/dates.h"
 #include "common/store/digest.h"
 #include "proto/nested.h"
+#include "proto/stored_versions.h"
 #include "scheduler/state/access_clock.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/access_internal.h"
@@ -33,12 +34,7 @@ bool access_is_caller(const struct access_user *u)
 
 static bool has_callers(const struct catalog *c)
 {
-    return catalog_cluster_version(c) >= ACCESS_VERSION_PRINCIPALS;
-}
-
-static bool has_deployers(const struct catalog *c)
-{
-    return catalog_cluster_version(c) >= ACCESS_VERSION_DEPLOYERS;
+    return catalog_cluster_version(c) >= VERSION_19;
 }
 
 struct status access_caller_name_check(const struct catalog *c, const char *name,
@@ -74,7 +70,7 @@ static bool applies_to(const struct access_binding *b, const struct catalog_revi
     while (at < b->revisions_count && digest_compare(&b->revisions[at], &r->id) != 0) {
         at++;
     }
-    return b->revisions_count == 0 || at < b->revisions_count;
+    return at < b->revisions_count;
 }
 
 /* The longest binding that gives the revision one of the rights. Without a revision, only granted
@@ -133,34 +129,12 @@ bool access_caller_is_granted(const struct access *a, const char *function,
            binding_giving(a, caller_find(a, function), &r, callee) != NULL;
 }
 
-/* Before functions had bindings, a deploy was authorized for the namespace as it was then. Returns
- * what has happened to the namespace since; NULL: nothing. */
-static const char *change_since(const struct access *a, const struct catalog_revision *r,
-                                const struct access_scope *callee, bool enforced)
-{
-    const struct access_namespace *n =
-        access_namespace_find(a, access_scope_namespace(callee).text);
-    return n == NULL                                                ? NULL
-           : (enforced || n->is_private) && n->time_ms > r->time_ms ? "was created"
-           : n->private_ms > r->time_ms                             ? "became private"
-                                                                    : NULL;
-}
-
 struct status access_caller_check(const struct catalog *c, const struct nested_request *r,
                                   const struct access_binding **used, struct errmsg *msg)
 {
     const char *function = r->from->spec.name;
     const struct access_scope scope = access_scope_of(r->callee);
     *used = NULL;
-    if (!has_callers(c)) {
-        const char *change = change_since(&c->access, r->from, &scope, r->enforced);
-        return change == NULL
-                   ? status_ok()
-                   : status_fail(msg, STATUS_DENIED,
-                                 "namespace %s %s after this revision of %s; deploy a "
-                                 "new revision to call %s",
-                                 access_scope_namespace(&scope).text, change, function, r->callee);
-    }
     const struct access_user *u = caller_find(&c->access, function);
     if (u != NULL && u->suspended) {
         return access_refusal(&c->access, u->name, r->rights, &scope, r->at_ms, msg);
@@ -246,13 +220,6 @@ static struct terms terms_of(const struct catalog *c, const char *actor,
                           delegated ? right_end_ms(c, actor, scope, c->time_ms) : 0};
 }
 
-static void terms_set(struct access_binding *b, const struct terms *t)
-{
-    b->delegated = t->delegated;
-    b->until_ms = t->until_ms;
-    (void)snprintf(b->by, sizeof b->by, "%s", t->by);
-}
-
 /* The binding that a further revision with these terms joins. */
 static struct access_binding *shared_find(const struct access *a, const char *function,
                                           const struct access_scope *scope, const struct terms *t)
@@ -286,15 +253,15 @@ static void revision_add(const struct catalog *c, struct access_binding *b,
                          const struct catalog_revision *r)
 {
     (void)revisions_trim(b, catalog_function_find(c, b->caller), r);
-    if (has_deployers(c) && b->revisions_count < ACCESS_REVISIONS_MAX) {
+    if (b->revisions_count < ACCESS_REVISIONS_MAX) {
         b->revisions[b->revisions_count++] = r->id;
     }
 }
 
-/* Adds a permanent binding without a creator. NULL: a person has the function's user name, or the
- * table is full. */
+/* Adds a binding without revisions. NULL: a person has the function's user name, or the table is
+ * full. */
 static struct access_binding *deployed_add(struct catalog *c, const char *function,
-                                           const struct access_scope *scope)
+                                           const struct access_scope *scope, const struct terms *t)
 {
     const struct name name = access_caller_name(function);
     const struct access_user *u = access_user_find(&c->access, name.text);
@@ -306,7 +273,10 @@ static struct access_binding *deployed_add(struct catalog *c, const char *functi
                                   .user = access_user_put(&c->access, name.text),
                                   .role = access_role_find(&c->access, CALLER_ROLE),
                                   .scope = *scope,
-                                  .time_ms = c->time_ms};
+                                  .until_ms = t->until_ms,
+                                  .time_ms = c->time_ms,
+                                  .delegated = t->delegated};
+    (void)snprintf(like.by, sizeof like.by, "%s", t->by);
     (void)snprintf(like.caller, sizeof like.caller, "%s", function);
     (void)snprintf(like.reason, sizeof like.reason, "calls of %s", function);
     access_binding_put(&c->access, &like);
@@ -363,15 +333,14 @@ static void callee_bind(struct catalog *c, const struct command *cmd,
     if (had != NULL && r->index != c->index && had->until_ms - 1 >= t.until_ms - 1) {
         return;
     }
-    struct access_binding *b =
-        has_deployers(c) ? shared_find(&c->access, function, scope, &t) : had;
-    const bool known = b != NULL && strcmp(b->by, t.by) == 0 && access_binding_live(b, c->time_ms);
+    struct access_binding *b = shared_find(&c->access, function, scope, &t);
+    const bool known = b != NULL && access_binding_live(b, c->time_ms);
     /* The history bounds the further bindings of one callee. */
-    const bool is_further = has_deployers(c) && bindings_in(&c->access, function, scope) != NULL;
+    const bool is_further = bindings_in(&c->access, function, scope) != NULL;
     if (b == NULL &&
         (is_further || status_is_ok(namespace_fits(c, STORED_BINDINGS,
                                                    access_scope_namespace(&own).text, 1, msg)))) {
-        b = deployed_add(c, function, scope);
+        b = deployed_add(c, function, scope, &t);
         if (b == NULL) {
             (void)status_fail(msg, STATUS_OK,
                               "%s got no binding to call %s: the table of bindings is full, or a "
@@ -387,21 +356,11 @@ static void callee_bind(struct catalog *c, const struct command *cmd,
         access_binding_free(&c->access, had);
     }
     revision_add(c, b, r);
-    terms_set(b, &t);
+    b->until_ms = t.until_ms;
     end_tell(b, msg);
     if (!known) {
         binding_record(c, cmd, b);
     }
-}
-
-static bool is_needed(const struct catalog *c, const struct catalog_function *f,
-                      struct access_binding *b)
-{
-    const struct catalog_revision *r = f->revisions;
-    while (r != NULL && !nested_names(&r->spec, qname_strip_default(b->scope.text))) {
-        r = r->next;
-    }
-    return has_deployers(c) ? revisions_trim(b, f, NULL) : r != NULL;
 }
 
 /* Ends the function's deployed bindings that no stored revision needs, or all its bindings if the
@@ -417,7 +376,7 @@ static void unneeded_end(struct catalog *c, const char *function)
     HASH_ITER(hh, u->holdings, h, next_holding) {
         for (struct access_binding *b = h->bindings, *next; b != NULL; b = next) {
             next = b->next;
-            if (f == NULL || (b->caller[0] != '\0' && !is_needed(c, f, b))) {
+            if (f == NULL || (b->caller[0] != '\0' && !revisions_trim(b, f, NULL))) {
                 access_binding_free(&c->access, b);
             }
         }
@@ -460,10 +419,7 @@ static void delegated_update(struct catalog *c, struct errmsg *msg)
 {
     const struct access_binding *first = NULL;
     unsigned ended = 0;
-    for (struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
-        if (!b->delegated) {
-            continue;
-        }
+    for (struct access_binding *b = c->access.delegated; b != NULL; b = b->delegated_next) {
         const bool was_live = access_binding_live(b, c->time_ms);
         const uint64_t until_ms = right_end_ms(c, b->by, &b->scope, c->time_ms);
         b->until_ms = was_live || until_ms != c->time_ms ? until_ms : b->until_ms;
@@ -482,9 +438,13 @@ static void delegated_update(struct catalog *c, struct errmsg *msg)
 
 void access_callers_confine(struct catalog *c, const struct access_scope *space)
 {
+    c->access.delegated = NULL; /* It is built again, so that it keeps the table's order. */
     for (struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
         b->delegated =
             b->delegated || (b->caller[0] != '\0' && access_scope_holds(space, &b->scope));
+        if (b->delegated) {
+            DL_APPEND2(c->access.delegated, b, delegated_prev, delegated_next);
+        }
     }
 }
 
@@ -503,8 +463,9 @@ void access_caller_revoke(struct access *a, const struct access_binding *b)
 void access_callers_end_deployer(struct catalog *c, const char *name)
 {
     struct access_binding *b, *next;
-    HASH_ITER(hh, c->access.bindings, b, next) {
-        if (b->delegated && strcmp(b->by, name) == 0) {
+    DL_FOREACH_SAFE2(c->access.delegated, b, next, delegated_next)
+    {
+        if (strcmp(b->by, name) == 0) {
             access_binding_end(&c->access, b);
         }
     }
@@ -583,6 +544,15 @@ void access_callers_follow(struct catalog *c, const struct command *cmd, struct 
 
 /* ---- Upgrades and restores ---- */
 
+/* Before functions had bindings, a deploy was authorized for the namespace as it was then. */
+static bool namespace_is_unchanged(const struct access *a, const struct catalog_revision *r,
+                                   const struct access_scope *callee)
+{
+    const struct access_namespace *n =
+        access_namespace_find(a, access_scope_namespace(callee).text);
+    return n == NULL || (n->time_ms <= r->time_ms && n->private_ms <= r->time_ms);
+}
+
 /* The terms of a revision that was deployed before functions had bindings. A token's right may have
  * expired since, and older versions did not record the deployer. */
 static struct terms earlier_terms(const struct catalog *from, const struct catalog_revision *r,
@@ -607,55 +577,28 @@ static void callee_adopt(struct catalog *c, const struct catalog *from, bool sam
         deployed_find(&c->access, r, scope) != NULL) {
         return;
     }
-    const struct access_binding *had =
-        there == NULL || there->suspended ? NULL
-        : has_deployers(c)
-            ? binding_giving(&from->access, there, &call, scope)
-            : access_binding_giving(&from->access, there, call.rights, scope, c->time_ms);
+    const struct access_binding *had = there == NULL || there->suspended
+                                           ? NULL
+                                           : binding_giving(&from->access, there, &call, scope);
     const bool could = has_callers(from) && from != c
                            ? had != NULL
-                           : change_since(&from->access, r, scope, true) == NULL;
+                           : namespace_is_unchanged(&from->access, r, scope);
     /* A restore must not open a namespace that is private only in this cluster. */
     const bool is_private = access_is_private(&c->access, scope);
     if (!could || (is_private && !access_is_private(&from->access, scope))) {
         return;
     }
-    struct terms t = !has_deployers(c) ? (struct terms){"", false, had == NULL ? 0 : had->until_ms}
-                     : had != NULL     ? (struct terms){had->by, had->delegated, had->until_ms}
-                                       : earlier_terms(from, r, scope);
+    struct terms t = had != NULL ? (struct terms){had->by, had->delegated, had->until_ms}
+                                 : earlier_terms(from, r, scope);
     if (same_users && had == NULL) {
         t.until_ms = 0; /* delegated_update sets the end, and reports it. */
     } else if (!same_users && !is_private) {
         t.delegated = false; /* The deployer's name may be another person's here. */
     }
-    struct access_binding *b =
-        has_deployers(c) ? shared_find(&c->access, function, scope, &t) : NULL;
-    if (b == NULL && (b = deployed_add(c, function, scope)) != NULL) {
-        terms_set(b, &t);
-    }
+    struct access_binding *b = shared_find(&c->access, function, scope, &t);
+    b = b != NULL ? b : deployed_add(c, function, scope, &t);
     if (b != NULL) {
         revision_add(c, b, r);
-    }
-}
-
-/* A binding from before ACCESS_VERSION_DEPLOYERS keeps the revisions that it applied to. */
-static void revisions_list(struct catalog *c)
-{
-    struct access_binding *b, *next;
-    HASH_ITER(hh, c->access.bindings, b, next) {
-        if (!has_deployers(c) || b->caller[0] == '\0' || b->revisions_count > 0) {
-            continue;
-        }
-        const struct catalog_function *f = catalog_function_find(c, b->caller);
-        for (const struct catalog_revision *r = f == NULL ? NULL : f->revisions; r != NULL;
-             r = r->next) {
-            if (nested_names(&r->spec, qname_strip_default(b->scope.text))) {
-                revision_add(c, b, r);
-            }
-        }
-        if (b->revisions_count == 0) {
-            access_binding_end(&c->access, b);
-        }
     }
 }
 
@@ -674,30 +617,26 @@ void access_callers_adopt(struct catalog *c, const struct catalog *from, bool sa
                           struct errmsg *msg)
 {
     struct access_scope scope;
-    revisions_list(c);
-    for (const struct catalog_function *f = from->functions; f != NULL && has_callers(c);
-         f = f->hh.next) {
+    if (!has_callers(c)) {
+        return;
+    }
+    for (const struct catalog_function *f = from->functions; f != NULL; f = f->hh.next) {
         const struct catalog_revision *last = revision_history_replaced(f);
         for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
             for (size_t at = 0; at < r->spec.calls_count; at++) {
-                if ((r == last || revision_history_may_serve(f, r) ||
-                     (has_deployers(c) && is_fallback(f, r))) &&
+                if ((r == last || revision_history_may_serve(f, r) || is_fallback(f, r)) &&
                     callee_take(from, &r->spec, at, &scope)) {
                     callee_adopt(c, from, same_users, r, &scope);
                 }
             }
         }
     }
-    if (has_deployers(c)) {
-        delegated_update(c, msg);
-    }
+    delegated_update(c, msg);
 }
 
 void access_callers_upgrade(struct catalog *c, uint32_t earlier, struct errmsg *msg)
 {
-    if (earlier < ACCESS_VERSION_PRINCIPALS) {
+    if (earlier < VERSION_19) {
         access_callers_adopt(c, c, true, msg);
-    } else {
-        revisions_list(c);
     }
 }

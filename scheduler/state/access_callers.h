@@ -9,7 +9,6 @@
  *
  * A deployed binding applies only to its `revisions`, so that a canary or a failed deploy does not
  * change the rights of the code that serves. A revision is in at most one binding for each callee.
- * Before ACCESS_VERSION_DEPLOYERS, the list is empty, and the binding applies to all revisions.
  *
  * Thread: the core's. */
 #ifndef SCHEDULER_STATE_ACCESS_CALLERS_H

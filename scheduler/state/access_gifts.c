@@ -1,5 +1,6 @@
 /* What somebody may give, and the bindings that come of it. In mode enforce, nobody gives what he
  * does not have, or for longer than he has it. */
+#include "proto/stored_versions.h"
 #include "scheduler/state/access_clock.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/access_private.h"
@@ -152,7 +153,7 @@ uint64_t access_binding_id(const struct catalog *c)
     const uint64_t step = UINT64_C(1000000000000);
     uint64_t id = c->index;
     for (unsigned k = 0; access_binding_find(&c->access, id) != NULL; k++) {
-        id += k < STEPS || catalog_cluster_version(c) < ACCESS_VERSION_PRINCIPALS ? step
+        id += k < STEPS || catalog_cluster_version(c) < VERSION_19 ? step
               : k == STEPS ? HASH_COUNT(c->access.bindings) * UINT64_C(1000003) + 1
                            : 1;
     }

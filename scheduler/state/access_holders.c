@@ -2,6 +2,7 @@
  * user's name goes to a newcomer. */
 #include "scheduler/state/access_holders.h"
 
+#include "proto/stored_versions.h"
 #include "scheduler/state/access_callers.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/access_invitations.h"
@@ -15,7 +16,7 @@
 
 bool access_tracks_holders(const struct catalog *c)
 {
-    return catalog_cluster_version(c) >= ACCESS_VERSION_HOLDERS;
+    return catalog_cluster_version(c) >= VERSION_10;
 }
 
 bool access_user_revoked(const struct catalog *c, const char *name)
@@ -173,7 +174,7 @@ void access_holder_join(struct catalog *c, const struct catalog_token *t,
     if (strcmp(t->by, u->name) != 0) {
         memcpy(u->invited_by, t->by, sizeof u->invited_by);
     }
-    if (catalog_cluster_version(c) >= ACCESS_VERSION_PRINCIPALS && use->family != NULL) {
+    if (catalog_cluster_version(c) >= VERSION_19 && use->family != NULL) {
         char serial[SERIAL_STRING_BYTES];
         (void)snprintf(serial, sizeof serial, "%.*s%0*d", SERIAL_FAMILY_DIGITS, use->family,
                        SERIAL_FAMILY_DIGITS, 0);

@@ -1,5 +1,5 @@
 /* Who holds a user's certificate, and what ends with a user or a namespace: the parts that the
- * leader reads. The cluster records holders from ACCESS_VERSION_HOLDERS on: when they join, or else
+ * leader reads. The cluster records holders from version 10 on: when they join, or else
  * at their first request.
  *
  * Thread: the core's. */

@@ -77,7 +77,7 @@ struct status access_bindings_make_room(struct catalog *c, size_t count, struct 
 void access_binding_make(struct catalog *c, const char *user, const struct access_gift *g,
                          const char *actor, const char *reason);
 
-/* access_holders.c. Only the first may be called before ACCESS_VERSION_HOLDERS. */
+/* access_holders.c. Only the first may be called before version 10. */
 bool access_tracks_holders(const struct catalog *c);
 /* Forgets the holder without bindings who was seen longest ago, if there is such a holder. */
 void access_holder_evict(struct catalog *c);
@@ -107,8 +107,7 @@ struct status access_token_hash_check(const struct access *a, const struct diges
 /* Gives the token a new value of the same creator. Older values end within overlap_ms. */
 void access_token_value_put(struct catalog *c, struct access_token *k, const struct digest *hash,
                             const struct access_gift *g, uint64_t overlap_ms);
-/* Finds the token that has the name in the scope's namespace; before ACCESS_VERSION_HOLDERS, in any
- * namespace. */
+/* Finds the token that has the name in the scope's namespace; before version 10, in any. */
 struct access_token *access_token_in(const struct catalog *c, const char *name,
                                      const struct access_scope *scope);
 /* Sets the user name of a new token, from its name and scope. */
@@ -173,11 +172,12 @@ struct status access_token_apply_put(struct catalog *c, const struct command *cm
 struct status access_token_apply_end(struct catalog *c, const struct command *cmd,
                                      struct errmsg *msg);
 
-/* Whether it is log-reader or payload-reader, which came with ACCESS_VERSION_REVIEWS. */
+/* Whether it is log-reader or payload-reader, which came with version 10. */
 bool access_role_is_reader(const struct access_role *r);
 
 /* What somebody must hold to give those rights. The roles operator and root got exercise.run in
- * cluster version 7. Whoever could give them before still can, so older logs replay as they ran. */
+ * cluster version 10. Whoever could give them before still can, so older logs replay as they
+ * ran. */
 uint32_t access_rights_to_give(uint32_t rights);
 
 #endif

@@ -1,6 +1,7 @@
 #include "scheduler/state/access_invitations.h"
 
 #include "common/hex.h"
+#include "proto/stored_versions.h"
 #include "scheduler/state/access_callers.h"
 #include "scheduler/state/access_clock.h"
 #include "scheduler/state/access_internal.h"
@@ -37,7 +38,7 @@ static bool could_be_invitation(const struct access_token *k)
 
 bool access_token_may_be_person(const struct catalog *c, const struct access_token *k)
 {
-    if (catalog_cluster_version(c) < ACCESS_VERSION_INVITATIONS) {
+    if (catalog_cluster_version(c) < VERSION_21) {
         return could_be_invitation(k);
     }
     return k->kind != TOKEN_PROGRAM;
@@ -190,13 +191,12 @@ struct status access_grantee_check(const struct catalog *c, const char *actor, c
                               access_token_may_be_person(c, k);
         if (is_login && strcmp(k->name, name) == 0 && c->time_ms < k->until_ms &&
             !access_is_hidden(c, actor, &k->scope)) {
-            return status_fail(msg, STATUS_INVALID,
-                               "%s is an API token, which has only its own role. If it came from "
-                               "an invitation, skep invite %s --replace makes it a user%s",
-                               name, name,
-                               catalog_cluster_version(c) < ACCESS_VERSION_INVITATIONS
-                                   ? ", after skep cluster finalize"
-                                   : "");
+            return status_fail(
+                msg, STATUS_INVALID,
+                "%s is an API token, which has only its own role. If it came from "
+                "an invitation, skep invite %s --replace makes it a user%s",
+                name, name,
+                catalog_cluster_version(c) < VERSION_21 ? ", after skep cluster finalize" : "");
         }
     }
     return status_ok();
@@ -372,7 +372,7 @@ static struct status login_make(struct catalog *c, struct access_token *k,
     return status_ok();
 }
 
-/* An invitation of an older client has not ended with its person. */
+/* An invitation from before version 21 has not ended with its person. */
 static struct status removal_check(const struct catalog *c, const struct access_token *k,
                                    struct errmsg *msg)
 {
@@ -459,8 +459,7 @@ void access_logins_end(struct catalog *c, const char *name, const struct access_
 
 void access_invitations_upgrade(struct catalog *c, uint32_t earlier)
 {
-    if (earlier >= ACCESS_VERSION_INVITATIONS ||
-        catalog_cluster_version(c) < ACCESS_VERSION_INVITATIONS) {
+    if (earlier >= VERSION_21 || catalog_cluster_version(c) < VERSION_21) {
         return;
     }
     struct access_token *k, *next;

@@ -10,10 +10,10 @@
  * its own: its requests are those of the user who has the token's name, and who counts as its
  * creator. Its role and scope only decide who may list, replace and revoke it.
  *
- * Before ACCESS_VERSION_INVITATIONS, an accepted invitation stayed an API token of the inviter, and
+ * Before version 21, an accepted invitation stayed an API token of the inviter, and
  * nothing in the state tells it from another rotated token. Such tokens have the kind EARLIER, and
- * are suspended and removed with the user of their name. Older clients still create invitations of
- * the kind PROGRAM. An invitation of either kind becomes a login if its name is free, and otherwise
+ * are suspended and removed with the user of their name. Older logs hold invitations of the kind
+ * PROGRAM. An invitation of either kind becomes a login if its name is free, and otherwise
  * stays an API token.
  *
  * Thread: the core's. */

@@ -1,5 +1,6 @@
 #include "scheduler/state/access_private.h"
 
+#include "proto/stored_versions.h"
 #include "scheduler/state/access_callers.h"
 #include "scheduler/state/access_clock.h"
 #include "scheduler/state/access_internal.h"
@@ -154,9 +155,9 @@ void access_private_provider_changed(struct catalog *c, const char *actor)
 {
     for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
         struct access_namespace *n =
-            b->user->link != NULL || (b->user->holder_ms == 0 &&
-                                      (!access_is_caller(b->user) ||
-                                       catalog_cluster_version(c) < ACCESS_VERSION_PRINCIPALS))
+            b->user->link != NULL ||
+                    (b->user->holder_ms == 0 &&
+                     (!access_is_caller(b->user) || catalog_cluster_version(c) < VERSION_19))
                 ? opened_by(c, actor, b->role->rights, &b->scope, b->until_ms)
                 : NULL;
         if (n != NULL) {
@@ -174,7 +175,7 @@ void access_private_host_changed(struct catalog *c, const char *actor, const cha
         access_rights_within(access_user_find(&c->access, actor), &scope, access_now_ms(c));
     const struct access_token *k = access_token_find(&c->access, actor);
     struct access_namespace *n = namespace_of(&c->access, &scope);
-    if (catalog_cluster_version(c) >= ACCESS_VERSION_PRINCIPALS && n != NULL && n->is_private &&
+    if (catalog_cluster_version(c) >= VERSION_19 && n != NULL && n->is_private &&
         (own & MAY(FUNCTION_PUBLISH)) == 0 &&
         (k == NULL || !access_scope_holds(&scope, &k->scope))) {
         opening_record(c, n, actor, "%s %.120s", did, host);
@@ -210,13 +211,13 @@ void access_private_role_widened(struct catalog *c, const char *actor,
 struct status access_private_end_check(const struct catalog *c, const char *actor,
                                        const struct access_scope *space, struct errmsg *msg)
 {
-    return catalog_cluster_version(c) >= ACCESS_VERSION_PRINCIPALS ||
+    return catalog_cluster_version(c) >= VERSION_19 ||
                    opened_by(c, actor, RIGHTS_PRIVATE, space, 0) == NULL
                ? status_ok()
                : status_fail(msg, STATUS_DENIED,
                              "namespace %s is private, and only cluster version %d deletes its "
                              "logs; see skep cluster finalize",
-                             space->text, ACCESS_VERSION_PRINCIPALS);
+                             space->text, VERSION_19);
 }
 
 /* ---- Setting the switches ---- */
@@ -280,7 +281,7 @@ struct status access_namespace_apply_set(struct catalog *c, const struct command
         (!is_private || (n->gvisor && !gvisor))) {
         opening_record(c, n, actor, "switched %s off", is_private ? "gvisor" : "private");
     }
-    if (is_private != n->is_private && catalog_cluster_version(c) >= ACCESS_VERSION_PRIVATE_TIME) {
+    if (is_private != n->is_private && catalog_cluster_version(c) >= VERSION_10) {
         n->private_ms = is_private ? c->time_ms : 0;
     }
     if (is_private && !n->is_private) {

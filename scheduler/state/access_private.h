@@ -18,7 +18,6 @@
 
 enum {
     ACCESS_OPENED_MS = 7 * 24 * 3600 * 1000, /* for which an opening is announced */
-    ACCESS_VERSION_PRIVATE_TIME = 10,
 };
 
 /* Whether the scope is a private namespace, or lies in one. */
@@ -39,8 +38,8 @@ NODISCARD struct status access_gvisor_check(const struct access *a,
 
 NODISCARD struct status access_namespace_apply_set(struct catalog *c, const struct command *cmd,
                                                    struct errmsg *msg);
-/* DENIED before ACCESS_VERSION_PRINCIPALS if the namespace is private and the actor is an outsider:
- * older agents keep its logs. */
+/* DENIED before version 19 if the namespace is private and the actor is an outsider:
+ * the agents of that time kept its logs. */
 NODISCARD struct status access_private_end_check(const struct catalog *c, const char *actor,
                                                  const struct access_scope *space,
                                                  struct errmsg *msg);

@@ -1,5 +1,6 @@
 #include "scheduler/state/access_reviews.h"
 
+#include "proto/stored_versions.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/catalog_internal.h"
@@ -68,7 +69,7 @@ bool access_review_is_own(const struct access *a, const struct review_item *item
 
 void access_reviews_begin(struct catalog *c)
 {
-    if (c->access.reviews_ms == 0 && catalog_cluster_version(c) >= ACCESS_VERSION_REVIEWS) {
+    if (c->access.reviews_ms == 0 && catalog_cluster_version(c) >= VERSION_10) {
         c->access.reviews_ms = c->time_ms > 0 ? c->time_ms : 1;
     }
 }

@@ -11,6 +11,7 @@
  * A token owns the invocations that its user has spawned from since_ms on. A new token takes over
  * earlier ones only from its creator's expired token, or from a token that a restore left out. */
 #include "common/units.h"
+#include "proto/stored_versions.h"
 #include "scheduler/state/access_clock.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/access_internal.h"
@@ -23,8 +24,6 @@
 
 #include <stdio.h>
 #include <string.h>
-
-enum { SINCE_VERSION = 20 }; /* of the cluster, for access_token.since_ms */
 
 static bool is_in(const struct access_token *k, const struct access_scope *scope)
 {
@@ -171,7 +170,7 @@ void access_token_lost(struct catalog *c, const struct state_api_token *lost)
     struct access_token *k = access_token_find(&c->access, lost->name);
     struct access_token_user *r = reservation_find(&c->access, lost->name);
     struct access_scope scope;
-    if (catalog_cluster_version(c) < SINCE_VERSION ||
+    if (catalog_cluster_version(c) < VERSION_20 ||
         !status_is_ok(access_scope_parse(lost->scope, &scope, NULL))) {
         return;
     }
@@ -260,7 +259,7 @@ static bool begins_delegated(const struct catalog *c, const struct access_token 
 static uint64_t lifetime_max_ms(const struct catalog *c, const char *actor)
 {
     const struct access_user *u = access_user_find(&c->access, actor);
-    return u != NULL && u->link != NULL && catalog_cluster_version(c) >= ACCESS_VERSION_PRINCIPALS
+    return u != NULL && u->link != NULL && catalog_cluster_version(c) >= VERSION_19
                ? access_review_every_ms(c)
                : UINT64_MAX;
 }
@@ -339,7 +338,7 @@ struct status access_token_apply_put(struct catalog *c, const struct command *cm
     }
     TRY(access_token_hash_check(&c->access, &put->hash, msg));
     TRY(namespace_fits(c, STORED_API_TOKENS, access_scope_namespace(&g.scope).text, 1, msg));
-    if (catalog_cluster_version(c) >= SINCE_VERSION) {
+    if (catalog_cluster_version(c) >= VERSION_20) {
         const bool renews =
             known != NULL && strcmp(access_token_giver(&c->access, known), access_actor(cmd)) == 0;
         like.since_ms = renews ? known->since_ms : c->time_ms;

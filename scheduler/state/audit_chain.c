@@ -1,6 +1,7 @@
 #include "scheduler/state/audit_chain.h"
 
 #include "common/mem.h"
+#include "proto/stored_versions.h"
 #include "scheduler/state/audit_rows.h"
 #include "scheduler/state/catalog.h"
 #include "scheduler/state/values/state_hash.h"
@@ -36,7 +37,7 @@ static struct audit_segment *segment_append(struct audit_chain *a)
 void audit_chain_add(struct catalog *c, const struct audit_entry *e)
 {
     struct audit_chain *a = &c->audit;
-    if (catalog_cluster_version(c) < AUDIT_VERSION) {
+    if (catalog_cluster_version(c) < VERSION_5) {
         return;
     }
     const struct audit_line line = {.number = a->number + 1,

@@ -16,11 +16,7 @@
 
 struct catalog;
 
-enum {
-    AUDIT_VERSION = 5,       /* of the cluster, from which on there are records */
-    AUDIT_VERSION_USES = 20, /* from which on they have an origin, and name what a revision uses */
-    AUDIT_HELD_BYTES_MAX = 32 << 20,
-};
+enum { AUDIT_HELD_BYTES_MAX = 32 << 20 };
 
 struct audit_segment {
     struct audit_span span;
@@ -39,7 +35,7 @@ struct audit_chain {
 };
 
 void audit_chain_close(struct audit_chain *a);
-/* Adds a record, with the catalog's index and time; nothing below AUDIT_VERSION. */
+/* Adds a record, with the catalog's index and time; nothing below version 5. */
 void audit_chain_add(struct catalog *c, const struct audit_entry *e);
 /* Whether the newest segment ends with that many records of the entry's who, action and detail. It
  * ignores the words and records that audit_uses.h adds. */

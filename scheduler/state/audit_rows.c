@@ -7,6 +7,7 @@
 
 #include "common/hex.h"
 #include "common/vuln/vuln_terms.h"
+#include "proto/stored_versions.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/domains.h"
@@ -198,7 +199,7 @@ static void with_function(struct audit_record *t, const struct catalog *c, struc
 static void with_revision(struct audit_record *t, const struct catalog *c, const char *function)
 {
     const struct catalog_function *f = c == NULL ? NULL : catalog_function_find(c, function);
-    if (f != NULL && catalog_cluster_version(c) >= AUDIT_VERSION_USES) {
+    if (f != NULL && catalog_cluster_version(c) >= VERSION_20) {
         char revision[DIGEST_STRING_BYTES];
         digest_format(&f->current, revision);
         revision[AUDIT_REVISION_DIGITS] = '\0';
@@ -422,7 +423,7 @@ static void tell_exercise(struct audit_record *t, const struct catalog *c,
     tell(t, actions[m->change], t->id);
 }
 
-/* A row: m is the command's body, and c the state before it; NULL below AUDIT_VERSION_SCOPES. */
+/* A row: m is the command's body, and c the state before it; NULL below version 10. */
 #define ROW(type, ...)                                                                             \
     static void row_##type(struct audit_record *t, const struct catalog *c, const struct type *m)  \
     {                                                                                              \
@@ -579,7 +580,7 @@ ROW(command_secret_delete, tell(t, "secret.delete", m->name), with(t, "lease", m
 void audit_record_of(const struct catalog *c, const struct command *cmd, struct audit_record *out)
 {
     *out = (struct audit_record){.who = cmd->by == NULL ? "" : cmd->by, .time_ms = cmd->time_ms};
-    c = catalog_cluster_version(c) >= AUDIT_VERSION_SCOPES ? c : NULL;
+    c = catalog_cluster_version(c) >= VERSION_10 ? c : NULL;
     switch (cmd->type) {
 #define ROW_CASE(type, camel, upper)                                                               \
     case upper:                                                                                    \

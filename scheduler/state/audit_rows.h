@@ -12,10 +12,6 @@
 /* Of the revision in a hold's record. Tables show as many. */
 enum { AUDIT_REVISION_DIGITS = 12 };
 
-/* From this cluster version on, records name their scope, and a command that changes nothing is
- * counted instead of recorded. */
-enum { AUDIT_VERSION_SCOPES = 6 };
-
 /* Borrows from the command and from itself, so it must not be copied. */
 struct audit_record {
     const char *action; /* NULL: no record */

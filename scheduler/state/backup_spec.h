@@ -15,10 +15,7 @@
 /* Begins the `by` of a command that copies a section, before the scheduler's name. */
 #define BACKUP_SPEC_BY_SCHEDULER "scheduler/"
 
-enum {
-    BACKUP_SPEC_VERSION = 6,               /* of the cluster */
-    BACKUP_SPEC_TEXT_BYTES_MAX = 64 << 10, /* of each text */
-};
+enum { BACKUP_SPEC_TEXT_BYTES_MAX = 64 << 10 }; /* of each text */
 
 /* The state stores these numbers. */
 enum backup_origin {

@@ -2,6 +2,7 @@
 
 #include "proto/codec.h"
 #include "proto/sandbox_link.h"
+#include "proto/stored_versions.h"
 #include "scheduler/state/access_callers.h"
 #include "scheduler/state/access_clock.h"
 #include "scheduler/state/access_internal.h"
@@ -148,8 +149,8 @@ static struct status apply_node_admit(struct catalog *c, const struct command *c
     if (catalog_node_find(c, text) != NULL) {
         return status_ok();
     }
-    unsigned max = catalog_cluster_version(c) < CATALOG_VERSION_NODES_MANY ? CATALOG_NODES_MAX
-                                                                           : CATALOG_NODES_MANY_MAX;
+    unsigned max =
+        catalog_cluster_version(c) < VERSION_5 ? CATALOG_NODES_MAX : CATALOG_NODES_MANY_MAX;
     if (HASH_COUNT(c->nodes) >= max) {
         return status_fail(msg, STATUS_LIMIT, "the cluster has %u nodes, which is the limit", max);
     }
@@ -238,7 +239,7 @@ bool catalog_texts_remove(struct catalog_setting **table, const char *key)
 static bool is_of_gateway(const struct catalog *c, const char *key)
 {
     struct name gateway;
-    return catalog_cluster_version(c) >= GATEWAY_SETTINGS_SINCE &&
+    return catalog_cluster_version(c) >= VERSION_21 &&
            setting_subject(key, GATEWAY_SETTINGS, &gateway);
 }
 
@@ -302,7 +303,7 @@ static struct status setting_fits(const struct catalog *c, const char *key, stru
 struct status catalog_setting_put(struct catalog *c, const char *key, const char *value,
                                   struct errmsg *msg)
 {
-    if (catalog_cluster_version(c) < NAMESPACE_LIMITS_VERSION) {
+    if (catalog_cluster_version(c) < VERSION_10) {
         return setting_store(c, CATALOG_SETTINGS_MAX, key, value, msg);
     }
     TRY(value[0] == '\0' ? status_ok() : setting_fits(c, key, msg));
@@ -367,7 +368,7 @@ static struct status apply_namespace_end(struct catalog *c, const struct command
     struct catalog_setting *s, *next;
     HASH_ITER(hh, c->settings, s, next) {
         struct name space;
-        if (catalog_cluster_version(c) >= NAMESPACE_LIMITS_VERSION &&
+        if (catalog_cluster_version(c) >= VERSION_10 &&
             setting_subject(s->key, NAMESPACE_SETTINGS, &space) &&
             strcmp(space.text, cmd->command_namespace_end.name) == 0) {
             HASH_DEL(c->settings, s);
@@ -392,7 +393,7 @@ static struct status apply_scheduler_remove(struct catalog *c, const struct comm
     if (!catalog_texts_remove(&c->schedulers, name)) {
         return status_fail(msg, STATUS_NOT_FOUND, "no scheduler is named %.80s", name);
     }
-    if (catalog_cluster_version(c) >= BACKUP_SPEC_VERSION &&
+    if (catalog_cluster_version(c) >= VERSION_10 &&
         HASH_COUNT(c->schedulers) >= c->schedulers_most) {
         c->schedulers_most = HASH_COUNT(c->schedulers) + 1;
     }
@@ -408,6 +409,19 @@ void catalog_version_put(struct catalog *c, uint32_t version)
     c->jobs.cluster_version = version;
 }
 
+/* Between an upgrade and its finalization, an operator could prepare for a version's new rules. A
+ * migration leaves no such time, so it must open no port and delete no result. */
+static struct status migrate(struct catalog *c, uint32_t earlier, struct errmsg *msg)
+{
+    if (catalog_setting_find(c, FUNCTIONS_PORTS_SETTING, NULL) == NULL) {
+        TRY(catalog_setting_load(c, FUNCTIONS_PORTS_SETTING, "none", msg));
+    }
+    if (earlier < VERSION_5) {
+        c->jobs.retention_began_ms = c->time_ms;
+    }
+    return status_ok();
+}
+
 static struct status apply_cluster_version(struct catalog *c, const struct command *cmd,
                                            struct errmsg *msg)
 {
@@ -417,6 +431,9 @@ static struct status apply_cluster_version(struct catalog *c, const struct comma
                            catalog_cluster_version(c));
     }
     const uint32_t earlier = catalog_cluster_version(c);
+    if (earlier < VERSION_20 && version >= VERSION_22 && !catalog_is_empty(c)) {
+        TRY(migrate(c, earlier, msg));
+    }
     catalog_version_put(c, version);
     revision_history_begin(c);
     access_reviews_begin(c);

@@ -1,4 +1,5 @@
 /* Whose certificates the cluster takes: join tokens, revocations, and names that change hands. */
+#include "proto/stored_versions.h"
 #include "scheduler/state/access_clock.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/catalog_internal.h"
@@ -58,7 +59,7 @@ static uint64_t needed_until_ms(const struct catalog *c, const struct catalog_re
 {
     const bool of_user =
         strchr(r->what, '/') == NULL || access_actor(&(struct command){.by = r->what})[0] != '\0';
-    const uint32_t since = of_user ? ACCESS_VERSION_PRINCIPALS : REVOKED_LONG_VERSION;
+    const uint32_t since = of_user ? VERSION_19 : VERSION_20;
     return r->time_ms + (catalog_cluster_version(c) >= since ? CATALOG_REVOKED_USER_MS_MIN
                                                              : CATALOG_REVOKED_MS_MIN);
 }
@@ -74,11 +75,11 @@ static struct status revoked_make_room(struct catalog *c, struct errmsg *msg)
     for (struct catalog_revoked *r = c->revoked; r != NULL; r = r->hh.next) {
         oldest = needed_until_ms(c, r) < needed_until_ms(c, oldest) ? r : oldest;
     }
-    if (catalog_cluster_version(c) < CATALOG_VERSION_NAMES) {
+    if (catalog_cluster_version(c) < VERSION_5) {
         return status_fail(msg, STATUS_LIMIT,
                            "%d revocations are stored, which is the limit; dropping the oldest "
                            "needs cluster version %d: see skep cluster status",
-                           CATALOG_REVOKED_MAX, CATALOG_VERSION_NAMES);
+                           CATALOG_REVOKED_MAX, VERSION_5);
     }
     uint64_t ends_ms = needed_until_ms(c, oldest);
     if (ends_ms > c->time_ms) {
@@ -121,7 +122,7 @@ static struct status revoked_put(struct catalog *c, const char *what, const char
         memcpy(known->kept, r.kept, sizeof known->kept);
         revoked_list_entry_put(c, known);
     }
-    if (catalog_cluster_version(c) >= CATALOG_VERSION_NAMES) {
+    if (catalog_cluster_version(c) >= VERSION_5) {
         known->time_ms = r.time_ms;
     }
     return status_ok();
@@ -170,7 +171,7 @@ struct status catalog_user_keep_family(struct catalog *c, const char *name, cons
 
 struct status catalog_node_forget(struct catalog *c, const char *name, struct errmsg *msg)
 {
-    if (!pool_certificate_end(c, name) && catalog_cluster_version(c) >= CATALOG_VERSION_NAMES) {
+    if (!pool_certificate_end(c, name) && catalog_cluster_version(c) >= VERSION_5) {
         char who[CATALOG_TEXT_BYTES_MAX];
         who_format(role_name(ROLE_AGENT), name, who);
         TRY(revoked_put(c, who, "node removed", "", msg));
@@ -224,8 +225,8 @@ struct status catalog_apply_gateway(struct catalog *c, const struct command *cmd
 void catalog_scheduler_left(struct catalog *c, const char *name)
 {
     /* With the token that it joined by, the scheduler could add itself again. */
-    for (struct catalog_token *t = c->tokens;
-         t != NULL && catalog_cluster_version(c) >= POOL_JOINS_VERSION; t = t->hh.next) {
+    for (struct catalog_token *t = c->tokens; t != NULL && catalog_cluster_version(c) >= VERSION_10;
+         t = t->hh.next) {
         if (strcmp(t->role, role_name(ROLE_SCHEDULER)) == 0 && strcmp(t->used_by, name) == 0) {
             (void)snprintf(t->ended, sizeof t->ended, "its scheduler was removed");
         }
@@ -285,7 +286,7 @@ struct status catalog_apply_token_create(struct catalog *c, const struct command
         return status_fail(msg, STATUS_EXISTS, "token %.40s exists", create->id);
     }
     TRY(access_invite_check(c, cmd, msg));
-    if (catalog_cluster_version(c) >= ACCESS_VERSION) {
+    if (catalog_cluster_version(c) >= VERSION_5) {
         TRY(catalog_take_text("token's creator", access_actor(cmd), t.by, sizeof t.by, msg));
         TRY(catalog_take_text("grant", create->grant == NULL ? "" : create->grant, t.grant,
                               sizeof t.grant, msg));
@@ -389,7 +390,7 @@ struct status catalog_apply_token_use(struct catalog *c, const struct command *c
     }
     access_welcome(c, t, use->name);
     memcpy(t->used_by, used_by, sizeof used_by);
-    if (catalog_cluster_version(c) >= RESTORE_KINDS_VERSION && !numbered && use->family != NULL) {
+    if (catalog_cluster_version(c) >= VERSION_19 && !numbered && use->family != NULL) {
         (void)snprintf(t->used_family, sizeof t->used_family, "%s", use->family);
     }
     return status_ok();

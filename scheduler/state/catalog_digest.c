@@ -2,6 +2,7 @@
 #include "scheduler/state/catalog_internal.h"
 
 #include "common/function/labels.h"
+#include "proto/stored_versions.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/backup_spec.h"
 #include "scheduler/state/domains.h"
@@ -145,9 +146,7 @@ uint64_t catalog_digest(const struct catalog *c)
             const uint64_t deploy[] = {r->application, r->deployed_ms};
             h = f->application == 0 ? h : state_hash(h, deploy, sizeof deploy);
             const uint64_t record[] = {r->proof, r->order, r->rolled_back, f->finished_order};
-            h = c->cluster_version < REVISION_HISTORY_VERSION
-                    ? h
-                    : state_hash(h, record, sizeof record);
+            h = c->cluster_version < VERSION_10 ? h : state_hash(h, record, sizeof record);
         }
     }
     h = hash_count(h, HASH_COUNT(c->nodes));
@@ -181,6 +180,9 @@ uint64_t catalog_digest(const struct catalog *c)
     }
     const uint64_t collects[] = {c->images.collect_index, c->images.collect_before_ms};
     h = state_hash(h, collects, sizeof collects);
+    if (c->jobs.retention_began_ms != 0) {
+        h = state_hash(h, &c->jobs.retention_began_ms, sizeof c->jobs.retention_began_ms);
+    }
     if (c->lease_term.term != 0) { /* Replicas of older versions compute the same digest. */
         h = state_hash(h, &c->lease_term.term, sizeof c->lease_term.term);
         h = state_hash(h, c->lease_term.kept.data, c->lease_term.kept.size);

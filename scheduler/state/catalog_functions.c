@@ -3,6 +3,7 @@
 
 #include "proto/builders.h"
 #include "proto/refusal_texts.h"
+#include "proto/stored_versions.h"
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/domains.h"
 #include "scheduler/state/exercises.h"
@@ -98,15 +99,13 @@ void catalog_revision_use(struct catalog *c, struct catalog_function *f, struct 
     }
 }
 
-/* Whether a new revision fits the cluster, before NAMESPACE_LIMITS_VERSION. f NULL: a new
- * function. */
+/* Whether a new revision fits the cluster, before version 10. f NULL: a new function. */
 static struct status revision_fits_cluster(const struct catalog *c,
                                            const struct catalog_function *f,
                                            const struct function_spec *spec, struct errmsg *msg)
 {
     uint64_t bytes = c->spec_bytes + function_spec_bytes(spec);
-    if (bytes > CATALOG_SPEC_BYTES_MAX &&
-        catalog_cluster_version(c) >= CATALOG_VERSION_SPEC_BYTES) {
+    if (bytes > CATALOG_SPEC_BYTES_MAX && catalog_cluster_version(c) >= VERSION_5) {
         return status_fail(msg, STATUS_LIMIT,
                            "the metadata of all functions and their revisions would take %" PRIu64
                            " MiB, at most %d are allowed; delete functions that are not needed",
@@ -125,7 +124,7 @@ static struct status revision_fits(const struct catalog *c, const struct catalog
                                    struct errmsg *msg)
 {
     const struct function_spec *spec = d->spec;
-    if (catalog_cluster_version(c) < NAMESPACE_LIMITS_VERSION) {
+    if (catalog_cluster_version(c) < VERSION_10) {
         return revision_fits_cluster(c, f, spec, msg);
     }
     const uint64_t bytes = function_spec_bytes(spec);
@@ -169,8 +168,7 @@ struct status catalog_deploy_check(const struct catalog *c, const struct command
 {
     const struct catalog_function *f = catalog_function_find(c, d->spec->name);
     uint64_t index_now = f == NULL ? 0 : f->index;
-    bool new_only = d->check_index == CHECK_INDEX_NEW &&
-                    catalog_cluster_version(c) >= CATALOG_VERSION_CHECK_NEW;
+    bool new_only = d->check_index == CHECK_INDEX_NEW && catalog_cluster_version(c) >= VERSION_5;
     if (new_only && f != NULL) {
         return status_fail(msg, STATUS_CONFLICT, "function %s already exists, at index %" PRIu64,
                            d->spec->name, index_now);
@@ -227,7 +225,7 @@ struct status catalog_apply_deploy(struct catalog *c, const struct command *cmd,
         TRY(qname_parse("function name", d->spec->name, strlen(d->spec->name), &name, msg));
         f = mem_must(mem_zalloc(1, sizeof *f));
         memcpy(f->name, name.text, sizeof f->name);
-        f->created_ms = catalog_cluster_version(c) >= CATALOG_VERSION_CREATED ? c->time_ms : 0;
+        f->created_ms = catalog_cluster_version(c) >= VERSION_10 ? c->time_ms : 0;
         HASH_ADD_STR(c->functions, name, f);
     }
     f->application = d->application != 0 ? d->application : f->application;
@@ -278,8 +276,7 @@ struct status catalog_function_idle(const struct catalog *c, const struct catalo
 
 struct port_user catalog_port_user(const struct catalog *c, const struct catalog_function *f)
 {
-    const bool is_run =
-        f->lease.text[0] != '\0' && catalog_cluster_version(c) >= PORT_RUN_OWNER_VERSION;
+    const bool is_run = f->lease.text[0] != '\0' && catalog_cluster_version(c) >= VERSION_21;
     return (struct port_user){f->name, is_run ? catalog_current(f)->by : ""};
 }
 

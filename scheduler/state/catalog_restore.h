@@ -8,12 +8,9 @@
 
 #include "scheduler/state/catalog.h"
 
-/* The cluster version of the kinds after RESTORE_DATA. */
-enum { RESTORE_KINDS_VERSION = 11 };
-
 /* The log stores these numbers. Each kind restores more than the kind before it. */
 enum restore_kind {
-    RESTORE_DATA,     /* of older logs and clients: no access, node modes or active schedule */
+    RESTORE_DATA,     /* of older logs: no access, node modes or active schedule */
     RESTORE_OTHER_CA, /* no credential of the backup is trusted, since its CA may be compromised */
     RESTORE_SAME_CA,
     RESTORE_KINDS

@@ -152,6 +152,7 @@ struct status catalog_export(const struct catalog *c, struct arena *a, struct st
     TRY(images_export(&c->images, a, out));
     out->clock_ahead_ms = c->clock_ahead_ms;
     out->clock_since_ms = c->clock_since_ms;
+    out->retention_began_ms = c->jobs.retention_began_ms;
     out->lease_term = c->lease_term.term;
     out->leases_kept = bytes_of(c->lease_term.kept.data, c->lease_term.kept.size);
     TRY(secrets_export(&c->secrets, a, out));
@@ -311,6 +312,7 @@ static struct status import_all(struct catalog *c, const struct state *s, struct
     TRY(keys_import(&c->keys, s, msg));
     TRY(audit_chain_import(&c->audit, s, msg));
     TRY(images_import(&c->images, s, msg));
+    c->jobs.retention_began_ms = s->retention_began_ms;
     TRY(lease_term_set(&c->lease_term, s->lease_term, s->leases_kept, msg));
     TRY(access_import(&c->access, s, msg));
     TRY(secrets_import(&c->secrets, s, msg));

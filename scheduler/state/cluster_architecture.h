@@ -9,7 +9,6 @@
 #include "scheduler/state/catalog.h"
 
 #define ARCHITECTURE_SETTING "cluster.architecture"
-enum { ARCHITECTURE_VERSION = 21 }; /* of the cluster */
 
 /* The architecture that a message or the setting names. NULL and "" mean x86-64. The result is NULL
  * for an unknown name. */

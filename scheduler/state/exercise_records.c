@@ -1,6 +1,7 @@
 #include "scheduler/state/exercise_records.h"
 
 #include "common/utf8.h"
+#include "proto/stored_versions.h"
 
 #include <string.h>
 
@@ -132,10 +133,10 @@ static struct status target_form_check(const char *target, struct errmsg *msg)
 
 static struct status gateway_check(const struct catalog *c, const char *name, struct errmsg *msg)
 {
-    if (catalog_cluster_version(c) < EXERCISE_GATEWAY_VERSION) {
+    if (catalog_cluster_version(c) < VERSION_21) {
         return status_fail(msg, STATUS_CONFLICT,
                            "a fault of a gateway needs cluster version %d; finalize the upgrade",
-                           EXERCISE_GATEWAY_VERSION);
+                           VERSION_21);
     }
     return catalog_has_gateway(c, name)
                ? status_ok()
@@ -297,7 +298,7 @@ struct status exercise_record_replace(struct catalog *c, struct state_exercise f
     fresh.counted_ms = c->time_ms;
     if (old != NULL) {
         const struct state_exercise *r = &old->record;
-        const bool keeps = catalog_cluster_version(c) >= EXERCISE_OUTCOME_VERSION;
+        const bool keeps = catalog_cluster_version(c) >= VERSION_20;
         /* An older command does not say what has failed. */
         const bool unnamed = keeps && r->verdict == EXERCISE_FAILED && r->failing_count == 0;
         fresh.counted_ms = r->counted_ms;

@@ -29,7 +29,7 @@ enum exercise_change {
     EXERCISE_STOP = 5,   /* run, why */
     EXERCISE_LAPSE = 6,  /* run: ends its drains and its lease, as far as their time is over */
     EXERCISE_FORGET = 7, /* name, function */
-    /* Since EXERCISE_OUTCOME_VERSION: */
+    /* Since version 20: */
     EXERCISE_RELEASE = 8,   /* run, step: ends the step's fault, and the run goes on */
     EXERCISE_REFUSE = 9,    /* run, name, function, why, unattended */
     EXERCISE_SCHEDULE = 10, /* name, function, unattended: whether a timer runs the exercise */

@@ -1,4 +1,5 @@
 /* One finding with its deadline, the table of findings, and its snapshots. */
+#include "proto/stored_versions.h"
 #include "scheduler/state/settings.h"
 #include "scheduler/state/values/state_hash.h"
 #include "scheduler/state/vulns.h"
@@ -56,7 +57,7 @@ enum finding_state finding_state_of(const struct state_finding *f, const struct 
 void finding_lateness_keep(const struct catalog *c, struct state_finding *f,
                            const struct vuln_deadlines *d)
 {
-    if (catalog_cluster_version(c) >= ACCESS_VERSION_PRINCIPALS && f->missed_ms == 0 &&
+    if (catalog_cluster_version(c) >= VERSION_19 && f->missed_ms == 0 &&
         finding_state_of(f, d, c->time_ms) == FINDING_OVERDUE) {
         const uint64_t due_ms = finding_due_ms(f, d);
         f->missed_ms = due_ms > f->exception_until_ms ? due_ms : f->exception_until_ms;

@@ -1,5 +1,6 @@
 #include "scheduler/state/function_changes.h"
 
+#include "proto/stored_versions.h"
 #include "scheduler/state/releases.h"
 #include "scheduler/state/values/state_hash.h"
 
@@ -100,7 +101,7 @@ void function_changes_follow(struct catalog *c, const struct command *cmd)
     struct function_change change = {.time_ms = c->time_ms, .by = cmd->by == NULL ? "" : cmd->by};
     const char *name = change_of(cmd, &change);
     struct catalog_function *f = name == NULL ? NULL : catalog_function_find(c, name);
-    if (catalog_cluster_version(c) < FUNCTION_CHANGES_VERSION) {
+    if (catalog_cluster_version(c) < VERSION_10) {
         return;
     }
     others_follow(c, cmd, change);

@@ -7,7 +7,7 @@
 
 #include "scheduler/state/catalog.h"
 
-enum { FUNCTION_CHANGES_VERSION = 10, FUNCTION_CHANGES_MAX = 20 };
+enum { FUNCTION_CHANGES_MAX = 20 };
 
 /* These numbers are stored. */
 enum function_change_kind {

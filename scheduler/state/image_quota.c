@@ -3,6 +3,7 @@
 #include "common/store/image_map.h"
 #include "proto/builders.h"
 #include "proto/image_run.h"
+#include "proto/stored_versions.h"
 #include "scheduler/state/image_uses.h"
 #include "scheduler/state/settings.h"
 
@@ -15,7 +16,7 @@
 static bool is_closed_by_default(const struct catalog *c, const char *space)
 {
     const struct access_namespace *n = access_namespace_find(&c->access, space);
-    return n != NULL && n->gvisor && catalog_cluster_version(c) >= ACCESS_VERSION_PRINCIPALS;
+    return n != NULL && n->gvisor && catalog_cluster_version(c) >= VERSION_19;
 }
 
 /* NULL: the namespace has no quota of its own. */
@@ -28,17 +29,14 @@ static const char *own_quota(const struct catalog *c, const char *space)
 
 bool image_quota_needs_builder(const struct catalog *c, const char *space)
 {
-    return is_closed_by_default(c, space) && catalog_cluster_version(c) >= BUILDER_VERSION &&
-           own_quota(c, space) == NULL;
+    return is_closed_by_default(c, space) && own_quota(c, space) == NULL;
 }
 
 static uint64_t quota_bytes(const struct catalog *c, const char *space, uint64_t default_bytes)
 {
-    const bool closed =
-        is_closed_by_default(c, space) && catalog_cluster_version(c) < BUILDER_VERSION;
-    const char *value = own_quota(c, space) != NULL ? own_quota(c, space)
-                        : closed                    ? "0B"
-                                 : catalog_setting_find(c, NAMESPACES_SETTINGS "images", "");
+    const char *own = own_quota(c, space);
+    const char *value =
+        own != NULL ? own : catalog_setting_find(c, NAMESPACES_SETTINGS "images", "");
     uint64_t bytes;
     if (status_is_ok(unit_parse(UNIT_BYTES, value, strlen(value), &bytes, NULL))) {
         return bytes;
@@ -46,8 +44,8 @@ static uint64_t quota_bytes(const struct catalog *c, const char *space, uint64_t
     if (default_bytes != 0) {
         return default_bytes;
     }
-    return catalog_cluster_version(c) >= IMAGE_CONTENT_VERSION ? IMAGE_QUOTA_BYTES_DEFAULT
-                                                               : IMAGE_QUOTA_SMALL_BYTES_DEFAULT;
+    return catalog_cluster_version(c) >= VERSION_10 ? IMAGE_QUOTA_BYTES_DEFAULT
+                                                    : IMAGE_QUOTA_SMALL_BYTES_DEFAULT;
 }
 
 struct stored_use image_quota_use(const struct catalog *c, const char *space,
@@ -110,7 +108,7 @@ static struct put_plan put_plan(const struct catalog *c, const struct image_spec
         p.count.own += strcmp(i->spec.space, spec->space) == 0;
         p.count.total += i->spec.space[0] != '\0';
     }
-    if (catalog_cluster_version(c) >= IMAGE_STACKS_VERSION &&
+    if (catalog_cluster_version(c) >= VERSION_20 &&
         (image_is_saved(spec) || p.bytes.used > p.bytes.bound ||
          !share_fits(p.count, OWNED_IMAGES_MAX))) {
         struct catalog_image *list = image_uses_evictable(c, spec, c->time_ms);
@@ -197,14 +195,14 @@ static struct status saved_check(const struct catalog *c, const struct image_spe
 struct status image_quota_size_check(const struct catalog *c, const struct image_spec *spec,
                                      struct errmsg *msg)
 {
-    if (spec->bytes <= IMAGE_SMALL_BYTES_MAX || catalog_cluster_version(c) >= IMAGE_LARGE_VERSION) {
+    if (spec->bytes <= IMAGE_SMALL_BYTES_MAX || catalog_cluster_version(c) >= VERSION_21) {
         return status_ok();
     }
     return status_fail(
         msg, STATUS_LIMIT,
         "the image has %" PRIu64
         " bytes, and more than 32 GiB needs cluster version %d; see skep cluster finalize",
-        spec->bytes, IMAGE_LARGE_VERSION);
+        spec->bytes, VERSION_21);
 }
 
 struct status image_quota_check(const struct catalog *c, const struct image_spec *spec,

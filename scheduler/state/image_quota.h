@@ -8,7 +8,7 @@
 
 /* Without the settings namespace.NAME.images and namespaces.images, the quota is `default_bytes` of
  * the functions below (scheduler/core/cluster/image_space.h). If that is 0, it is the first of
- * these, or the second before cluster version 9. */
+ * these, or the second before cluster version 10. */
 #define IMAGE_QUOTA_BYTES_DEFAULT (UINT64_C(64) << 30)
 #define IMAGE_QUOTA_SMALL_BYTES_DEFAULT (UINT64_C(32) << 30)
 
@@ -25,7 +25,7 @@ struct stored_use image_quota_use(const struct catalog *c, const char *space,
                                   uint64_t default_bytes);
 /* Whether the namespace takes only images and layers that the cluster has built. */
 bool image_quota_needs_builder(const struct catalog *c, const char *space);
-/* LIMIT for an image that schedulers before IMAGE_LARGE_VERSION would refuse, in such a cluster. */
+/* LIMIT for an image that schedulers before version 21 would refuse, in such a cluster. */
 NODISCARD struct status image_quota_size_check(const struct catalog *c,
                                                const struct image_spec *spec, struct errmsg *msg);
 /* Whether the image's namespace exists and may hold it. NOT_FOUND, LIMIT. A shared image, and a

@@ -1,6 +1,7 @@
 #include "scheduler/state/image_uses.h"
 
 #include "proto/builders.h"
+#include "proto/stored_versions.h"
 #include "scheduler/state/image_quota.h"
 
 #include <string.h>
@@ -224,7 +225,7 @@ void image_uses_end(struct catalog *c, const struct function_spec *spec)
 {
     struct catalog_image *used[SPEC_IMAGES_MAX];
     const uint64_t ms = grace_start_ms(c->time_ms) - 1;
-    if (catalog_cluster_version(c) < IMAGE_STACKS_VERSION) {
+    if (catalog_cluster_version(c) < VERSION_20) {
         return;
     }
     for (size_t k = images_of_spec(&c->images, spec, used); k > 0; k--) {

@@ -3,6 +3,7 @@
 #include "common/check.h"
 #include "proto/builders.h"
 #include "proto/image_run.h"
+#include "proto/stored_versions.h"
 #include "scheduler/state/catalog.h"
 #include "scheduler/state/image_forms.h"
 #include "scheduler/state/image_quota.h"
@@ -489,7 +490,7 @@ static struct status count_check(const struct image_table *t, bool owned, struct
                                      max);
 }
 
-/* A version that an older client or cluster stored in fixed-size chunks takes the newer form, which
+/* A version that an earlier release stored in fixed-size chunks takes the newer form, which
  * its successors can share chunks with. */
 static void form_renew(struct catalog_image *i, const struct image_spec *spec)
 {
@@ -501,7 +502,7 @@ static void form_renew(struct catalog_image *i, const struct image_spec *spec)
     }
 }
 
-/* A version that was imported before the upgrade was finalized lacks its run settings. For a layer,
+/* A version that was imported before cluster version 20 lacks its run settings. For a layer,
  * they need the rights of a build key, since they affect the namespace's other functions. */
 static void run_adopt(struct catalog_image *i, const struct image_spec *spec)
 {
@@ -586,7 +587,7 @@ static struct status parent_check(const struct image_table *t, const struct imag
 bool images_need_fixed_lists(const struct catalog *c, const struct image_spec *spec)
 {
     const bool is_layer = image_is_owned(spec) && layer_name_is(spec->name);
-    const uint32_t optional_since = is_layer ? LAYER_STACKS_VERSION : IMAGE_NAME_VERSION;
+    const uint32_t optional_since = is_layer ? VERSION_20 : VERSION_21;
     return image_spec_omits_fixed(spec) && catalog_cluster_version(c) < optional_since;
 }
 
@@ -597,7 +598,7 @@ struct status images_put_check(const struct catalog *c, const struct command_ima
     char ref[CATALOG_IMAGE_REF_BYTES];
     TRY(image_spec_check(spec, msg));
     TRY(image_quota_size_check(c, spec, msg));
-    if (catalog_cluster_version(c) < IMAGE_RUN_VERSION) {
+    if (catalog_cluster_version(c) < VERSION_20) {
         TRY(check_texts("env", spec->env, spec->env_count, IMAGE_ENV_MAX, msg));
     }
     if (images_need_fixed_lists(c, spec)) {
@@ -705,7 +706,7 @@ struct status images_delete(struct catalog *c, const struct command_image_delete
     if (m->saved_by != NULL && m->saved_by[0] != '\0') {
         return saved_delete(c, m, msg);
     }
-    TRY(catalog_cluster_version(c) < LAYERS_VERSION ? plain_name_check(m->name, msg) : status_ok());
+    TRY(catalog_cluster_version(c) < VERSION_10 ? plain_name_check(m->name, msg) : status_ok());
     TRY(images_resolve(&c->images, m->name, &any, msg));
     TRY(image_ref_parse(m->name, &ref, msg));
     struct catalog_image *i, *next;
@@ -728,7 +729,7 @@ static void unused_remove(struct catalog *c, const struct command_image_gc *gc)
 {
     struct catalog_image *i, *next;
     image_uses_mark(c, NULL);
-    if (gc->grace_ms > 0 && catalog_cluster_version(c) >= IMAGE_STACKS_VERSION) {
+    if (gc->grace_ms > 0 && catalog_cluster_version(c) >= VERSION_20) {
         image_uses_mark_recent_steps(c);
     }
     HASH_ITER(hh, c->images.images, i, next) {
@@ -741,7 +742,7 @@ static void unused_remove(struct catalog *c, const struct command_image_gc *gc)
 struct status images_collect(struct catalog *c, const struct command_image_gc *gc)
 {
     if (gc->chunks_only) {
-        const bool caches = catalog_cluster_version(c) >= IMAGE_STACKS_VERSION;
+        const bool caches = catalog_cluster_version(c) >= VERSION_20;
         (void)image_uses_evict(c, gc->evict_space != NULL ? gc->evict_space : "",
                                caches ? gc->evict_bytes : UINT64_MAX);
     } else {

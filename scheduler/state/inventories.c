@@ -3,6 +3,7 @@
 #include "common/share.h"
 #include "common/store/digest.h"
 #include "proto/builders.h"
+#include "proto/stored_versions.h"
 #include "scheduler/state/image_uses.h"
 #include "scheduler/state/revision_history.h"
 #include "scheduler/state/values/state_hash.h"
@@ -268,7 +269,7 @@ static void version_follow(struct catalog *c, struct subject_key key, const stru
                            struct bytes text)
 {
     /* The inventories of unused layers must not keep out those of what runs. */
-    const bool evicts = catalog_cluster_version(c) >= IMAGE_STACKS_VERSION;
+    const bool evicts = catalog_cluster_version(c) >= VERSION_20;
     for (uint64_t bytes = 1 << 20;
          text.size > 0 && subject_put(c, &key, version, text, NULL).code == STATUS_LIMIT &&
          evicts && key.space.text[0] != '\0' && image_uses_evict(c, key.space.text, bytes);
@@ -345,7 +346,7 @@ static bool is_target(const struct catalog *c, const struct catalog_function *f,
     if (r->spec.builder != BUILDER_NONE) {
         return false;
     }
-    return catalog_cluster_version(c) >= ACCESS_VERSION_PRINCIPALS
+    return catalog_cluster_version(c) >= VERSION_19
                ? revision_history_may_serve(f, r)
                : r == catalog_current(f) || r == catalog_canary(f);
 }

@@ -3,6 +3,7 @@
 #include "scheduler/state/pools_internal.h"
 
 #include "common/mem.h"
+#include "proto/stored_versions.h"
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/pool_certificates.h"
 #include "scheduler/state/pool_joins.h"
@@ -73,7 +74,7 @@ bool machine_is_running(const struct catalog_machine *m)
 
 void machine_hours_add(struct catalog *c, const struct catalog_machine *m)
 {
-    if (machine_is_running(m) && catalog_cluster_version(c) >= POOL_LEDGER_VERSION) {
+    if (machine_is_running(m) && catalog_cluster_version(c) >= VERSION_21) {
         usage_ledger_add_machine(&c->usage, m->pool->name, m->since_ms, c->time_ms);
     }
 }

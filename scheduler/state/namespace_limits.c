@@ -2,6 +2,7 @@
 
 #include "common/function/manifest_limits.h"
 #include "proto/codec.h"
+#include "proto/stored_versions.h"
 #include "scheduler/state/pool_joins.h"
 
 #include <inttypes.h>
@@ -145,7 +146,7 @@ static struct stored_use use_of(const struct catalog *c, enum stored kind, struc
 {
     const uint64_t limit = kinds[kind].limit, others = use.total - use.own;
     const uint64_t left = others < limit ? limit - others : 0;
-    const bool shared = catalog_cluster_version(c) >= NAMESPACE_LIMITS_VERSION;
+    const bool shared = catalog_cluster_version(c) >= VERSION_10;
     return (struct stored_use){.name = kinds[kind].name,
                                .noun = kinds[kind].noun,
                                .used = use.own,
@@ -167,8 +168,7 @@ struct stored_use namespace_use(const struct catalog *c, enum stored kind, const
 struct status namespace_fits(const struct catalog *c, enum stored kind, const char *space,
                              uint64_t more, struct errmsg *msg)
 {
-    if (catalog_cluster_version(c) < NAMESPACE_LIMITS_VERSION || more == 0 ||
-        has_plenty(c, kind, more)) {
+    if (catalog_cluster_version(c) < VERSION_10 || more == 0 || has_plenty(c, kind, more)) {
         return status_ok();
     }
     const struct stored_use use = namespace_use(c, kind, space);
@@ -183,7 +183,7 @@ struct status namespace_fits(const struct catalog *c, enum stored kind, const ch
 
 uint64_t namespaces_total_max(const struct catalog *c, enum stored kind)
 {
-    if (catalog_cluster_version(c) < NAMESPACE_LIMITS_VERSION) {
+    if (catalog_cluster_version(c) < VERSION_10) {
         return kinds[kind].limit;
     }
     return 2 * kinds[kind].limit - (kind == STORED_BINDINGS ? EMERGENCY_BINDINGS : 0);
@@ -191,7 +191,7 @@ uint64_t namespaces_total_max(const struct catalog *c, enum stored kind)
 
 uint64_t namespaces_users_max(const struct catalog *c)
 {
-    return ACCESS_USERS_MAX * (catalog_cluster_version(c) < NAMESPACE_LIMITS_VERSION ? 1U : 2U);
+    return ACCESS_USERS_MAX * (catalog_cluster_version(c) < VERSION_10 ? 1U : 2U);
 }
 
 void namespaces_full(const struct catalog *c, enum stored kind,

@@ -10,9 +10,6 @@
 #include "common/share.h"
 #include "scheduler/state/catalog.h"
 
-/* The cluster version from which on these bounds hold. Before it, each limit is the cluster's. */
-enum { NAMESPACE_LIMITS_VERSION = 6 };
-
 enum stored {
     STORED_FUNCTIONS,
     STORED_SPEC_BYTES,
@@ -35,7 +32,7 @@ struct stored_use {
  * Expired tokens and bindings do not count. */
 struct stored_use namespace_use(const struct catalog *c, enum stored kind, const char *space);
 /* Whether the namespace may hold so much more. LIMIT names the namespace and its bound. Always OK
- * before NAMESPACE_LIMITS_VERSION. */
+ * before version 10. */
 NODISCARD struct status namespace_fits(const struct catalog *c, enum stored kind, const char *space,
                                        uint64_t more, struct errmsg *msg);
 /* The most that all namespaces together may hold. */

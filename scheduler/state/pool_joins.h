@@ -12,7 +12,6 @@
 #include "scheduler/state/catalog.h"
 
 enum {
-    POOL_JOINS_VERSION = 7, /* of the cluster */
     POOL_TOKEN_USES_MAX = 1000000,
     MACHINE_TOKENS_MAX = 10000,
     MACHINE_TOKENS_EACH_MAX = 64,

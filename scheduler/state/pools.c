@@ -4,6 +4,7 @@
 #include "common/function/labels.h"
 #include "common/mem.h"
 #include "common/units.h"
+#include "proto/stored_versions.h"
 #include "scheduler/state/pool_joins.h"
 
 #include <stdio.h>
@@ -46,7 +47,7 @@ uint64_t pool_boot_max_ms(const struct catalog_pool *p)
 
 uint32_t pool_surge_max(const struct catalog *c, const struct catalog_pool *p)
 {
-    return p->spec.max + (catalog_cluster_version(c) >= POOL_TEMPLATE_VERSION && p->spec.max > 0 &&
+    return p->spec.max + (catalog_cluster_version(c) >= VERSION_19 && p->spec.max > 0 &&
                           p->spec.max < POOL_MACHINES_MAX);
 }
 

@@ -25,7 +25,6 @@ enum {
     MACHINE_SUFFIX_BYTES = 8, /* A managed machine is named POOL-SUFFIX. */
     MACHINE_TEXT_BYTES = 160,
     POOL_REGISTRATION_BYTES_MAX = 256 << 10,
-    POOL_TEMPLATE_VERSION = 14, /* of the cluster; it also allows one machine beyond max */
 };
 
 /*     WANTED -> BOOTING -> JOINED <-> LEAVING -> REMOVING -> GONE

@@ -1,10 +1,12 @@
 #include "scheduler/state/revision_history.h"
 
+#include "proto/stored_versions.h"
+
 #include <string.h>
 
 static bool is_recorded(const struct catalog *c)
 {
-    return catalog_cluster_version(c) >= REVISION_HISTORY_VERSION;
+    return catalog_cluster_version(c) >= VERSION_10;
 }
 
 /* The order follows the log's index, so that a late record of a deleted function does not apply to

@@ -1,4 +1,4 @@
-/* What a function's history records about its revisions, from REVISION_HISTORY_VERSION on: which
+/* What a function's history records about its revisions, from version 10 on: which
  * have served, in which order they became current, which were rolled back, and which rollout
  * finished last. It also records the function's last restart.
  *
@@ -11,11 +11,9 @@
 
 #include "scheduler/state/catalog.h"
 
-enum { REVISION_HISTORY_VERSION = 7, REVISIONS_IN_USE_VERSION = 20 };
-
 /* UNKNOWN -> UNTRIED -> FAILED -> SERVED. A revision may skip states, and never goes back. */
 enum revision_proof {
-    PROOF_UNKNOWN, /* it was deployed before REVISION_HISTORY_VERSION, and may have served */
+    PROOF_UNKNOWN, /* it was deployed before version 10, and may have served */
     PROOF_UNTRIED, /* no instance of it has been ready */
     PROOF_FAILED,  /* the same, and a start has failed by the revision's own fault */
     PROOF_SERVED,  /* an instance of it has been ready */

@@ -2,6 +2,7 @@
 
 #include "common/function/manifest_limits.h"
 #include "common/function/variable_set.h"
+#include "proto/stored_versions.h"
 #include "scheduler/state/catalog.h"
 #include "scheduler/state/namespace_limits.h"
 #include "scheduler/state/revision_history.h"
@@ -190,7 +191,7 @@ static struct uses uses_of(const struct catalog *c, const struct secret *s)
     for (const struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
         uses_note(&u, s, catalog_current(f));
         uses_note(&u, s, catalog_canary(f));
-        if (catalog_cluster_version(c) >= REVISIONS_IN_USE_VERSION) {
+        if (catalog_cluster_version(c) >= VERSION_20) {
             serving_pins_note(&u, s, f);
         }
     }
@@ -282,7 +283,7 @@ static bool drops_add(struct drops *d, const struct secret *s, const struct uses
     return false;
 }
 
-/* Whether all values fit the cluster, before NAMESPACE_LIMITS_VERSION. */
+/* Whether all values fit the cluster, before version 10. */
 static struct status cluster_fits(const struct catalog *c, uint64_t freed, size_t size,
                                   struct errmsg *msg)
 {
@@ -341,9 +342,8 @@ static struct status next_check(const struct catalog *c, const struct secret *s,
                            "functions use all %d versions of secret %s, which is the limit",
                            CATALOG_SECRET_VERSIONS_MAX, s->name);
     }
-    return catalog_cluster_version(c) < NAMESPACE_LIMITS_VERSION
-               ? cluster_fits(c, d->bytes, value.size, msg)
-               : rotation_fits(c, s, &u, value.size, d, msg);
+    return catalog_cluster_version(c) < VERSION_10 ? cluster_fits(c, d->bytes, value.size, msg)
+                                                   : rotation_fits(c, s, &u, value.size, d, msg);
 }
 
 static struct status first_check(const struct catalog *c, const struct command_secret_put *put,
@@ -357,7 +357,7 @@ static struct status first_check(const struct catalog *c, const struct command_s
             "no namespace is named %s; a root user can create it: skep namespace create %s",
             space.text, space.text);
     }
-    if (catalog_cluster_version(c) >= NAMESPACE_LIMITS_VERSION) {
+    if (catalog_cluster_version(c) >= VERSION_10) {
         TRY(namespace_fits(c, STORED_SECRETS, space.text, 1, msg));
         return namespace_fits(c, STORED_SECRET_BYTES, space.text, put->value.size, msg);
     }

@@ -73,7 +73,6 @@ bool setting_logs_subject(const char *key, struct name *space);
 /* gateway.NAME.names: the same for one gateway. */
 #define GATEWAY_SETTINGS "gateway."
 #define GATEWAY_OWN_NAMES_FORMAT GATEWAY_SETTINGS "%s.names"
-enum { GATEWAY_SETTINGS_SINCE = 21 }; /* cluster version */
 /* The domain in a web.yaml and its skep-web: "fn.example.com w1". The leader sets it, and a restore
  * makes it the setting above. */
 #define GATEWAY_DOMAIN_SETTING "functions.gateway_domain"

@@ -15,7 +15,6 @@
 #define SSO_GROUP_PREFIX "group."
 
 enum {
-    SSO_VERSION = 8,       /* of the cluster */
     SSO_GROUPS_MAX = 64,   /* of one user, counting only groups that have bindings */
     SSO_MAPPINGS_MAX = 64, /* of one command */
     SSO_STRENGTH_BYTES = 128,

@@ -1,6 +1,7 @@
 /* Applies the commands of single sign-on. Only a permanent root changes the provider or a link,
  * because the provider decides who is which user. */
 #include "common/units.h"
+#include "proto/stored_versions.h"
 #include "scheduler/state/access_callers.h"
 #include "scheduler/state/access_clock.h"
 #include "scheduler/state/access_internal.h"
@@ -325,7 +326,7 @@ static bool takes_bindings(const struct catalog *c, const struct command_sso_log
 {
     const bool proven = m->email != NULL && m->email[0] != '\0' &&
                         strcmp(sso_user_name(m->email).text, u->name) == 0;
-    return catalog_cluster_version(c) >= ACCESS_VERSION_PRINCIPALS && !proven &&
+    return catalog_cluster_version(c) >= VERSION_19 && !proven &&
            access_somewhere(u, RIGHTS_ALL, c->time_ms);
 }
 

@@ -9,7 +9,7 @@
 #include "scheduler/state/catalog.h"
 
 enum {
-    USER_CERTIFICATE_S = 45 * 24 * 3600, /* from ACCESS_VERSION_PRINCIPALS on */
+    USER_CERTIFICATE_S = 45 * 24 * 3600, /* from version 19 on */
     /* At either limit, the certificate that was seen longest ago is no longer listed. */
     USER_CERTIFICATES_MAX = 100000,
     USER_CERTIFICATES_USER_MAX = 32,

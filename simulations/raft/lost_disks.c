@@ -2,6 +2,8 @@
 
 #include "common/check.h"
 #include "common/mem.h"
+#include "proto/stored_versions.h"
+#include "proto/version.h"
 #include "scheduler/replica/log_origin.h"
 #include "simulations/raft/sim_io.h"
 
@@ -33,7 +35,6 @@ struct member {
     struct log_origin_record stored;
     struct machine_state state;
     bool has_disk;
-    bool older;    /* runs a build without IDs */
     bool survivor; /* must never apply a command of another bootstrap */
     bool cut;
     bool heard[MEMBERS_MAX]; /* a hello of that member, since both have started */
@@ -58,6 +59,7 @@ struct run {
     struct packet *packets;
     uint64_t random, tickets;
     uint32_t version; /* the cluster's */
+    bool without_ids; /* All members write logs as the formats 1 and 5 have them. */
     bool unguarded;
     bool adding, added;
     struct machine_state kept; /* the state when the disks were lost; count 0: not yet */
@@ -93,12 +95,7 @@ static void violated(struct run *r, const char *what)
 
 static bool is_guarded(const struct member *m)
 {
-    return !m->older && !m->run->unguarded;
-}
-
-static struct cluster_id said_by(const struct member *m)
-{
-    return m->older ? (struct cluster_id){.kind = CLUSTER_ID_NONE} : m->origin.record.cluster;
+    return !m->run->without_ids && !m->run->unguarded;
 }
 
 static void post(struct member *from, struct member *to, struct bytes data)
@@ -110,7 +107,7 @@ static void post(struct member *from, struct member *to, struct bytes data)
     struct packet *p = mem_must(mem_zalloc(1, sizeof *p));
     *p = (struct packet){.from = from,
                          .to = to,
-                         .cluster = said_by(from),
+                         .cluster = from->origin.record.cluster,
                          .at_us = sim_raft_now_us(r->world) + below(r, 5000)};
     CHECK(status_is_ok(buffer_append(&p->data, data.data, data.size)));
     DL_APPEND(r->packets, p);
@@ -192,7 +189,7 @@ static void on_role(void *data, const struct replica_status *st)
         m->run->result.leaders++;
         trace(m, "leads");
     }
-    if (!m->older) {
+    if (!m->run->without_ids) {
         log_origin_lead(&m->origin, m->run->version);
     }
 }
@@ -294,7 +291,7 @@ static void start(struct member *m)
                                     .store = on_store,
                                     .changed = on_changed,
                                     .data = m};
-    if (!m->older) {
+    if (!r->without_ids) {
         log_origin_start(&m->origin, id_make(1, m->id, below(r, UINT32_MAX)));
     }
 }
@@ -383,13 +380,12 @@ static bool all_agree(struct run *r)
     if (l == NULL) {
         return false;
     }
-    const struct cluster_id own = said_by(l);
     bool agree = true;
     for (const struct member *m = r->members; m < r->members + r->count && agree; m++) {
-        const struct cluster_id its = said_by(m);
         agree = replica_status(m->replica).applied_index == replica_status(l->replica).last_index &&
                 memcmp(&m->state, &l->state, sizeof l->state) == 0 &&
-                cluster_id_equal(&its, &own) && m->stored.catch_up_term == 0;
+                cluster_id_equal(&m->origin.record.cluster, &l->origin.record.cluster) &&
+                m->stored.catch_up_term == 0;
     }
     return agree;
 }
@@ -418,14 +414,13 @@ static void settle(struct run *r, const char *otherwise)
 /* ---- The steps ---- */
 
 /* Strikes a member as soon as it has an entry of its own, which a leader has first. */
-static void shake(struct run *r, bool upgrade)
+static void shake(struct run *r)
 {
     for (unsigned ms = 0; ms < 2000 && holds(r); ms++) {
         struct member *m = &r->members[below(r, r->count)];
         bool early = m->replica != NULL && replica_status(m->replica).last_index > 1 &&
                      !cluster_id_has_log(&m->stored.cluster);
         if (m->replica == NULL && below(r, 40) == 0) {
-            m->older = upgrade ? below(r, 4) == 0 : m->older;
             start(m);
         } else if (m->replica != NULL && below(r, early ? 4 : 200) == 0) {
             crash(m);
@@ -444,35 +439,38 @@ static void work_a_while(struct run *r)
     settle(r, "the members do not agree");
 }
 
+/* All members stop, and start with IDs. Half of the runs lose their disks before the migration. */
+static void upgrade(struct run *r)
+{
+    for (struct member *m = r->members; m < r->members + r->count; m++) {
+        crash(m);
+    }
+    r->without_ids = false;
+    shake(r);
+    settle(r, "the upgrade does not end with one ID");
+    r->version = below(r, 2) == 0 ? VERSION_OLDEST : r->version;
+    for (struct member *m = r->members; m < r->members + r->count && holds(r); m++) {
+        log_origin_lead(&m->origin, r->version);
+    }
+    work_a_while(r);
+}
+
 static void bootstrap(struct run *r)
 {
-    bool older = below(r, 3) == 0;
-    r->version = older ? CLUSTER_ID_VERSION - 1 : CLUSTER_ID_VERSION;
+    r->without_ids = below(r, 3) == 0;
+    r->version = r->without_ids ? (uint32_t)VERSION_5 : VERSION_OLDEST;
     for (size_t i = 0; i < r->count; i++) {
-        r->members[i] = (struct member){.run = r, .id = i + 1, .older = older};
+        r->members[i] = (struct member){.run = r, .id = i + 1};
         (void)snprintf(r->members[i].address, sizeof r->members[i].address, "10.0.0.%u:1",
                        (unsigned)(uint8_t)(i + 1));
     }
-    shake(r, false);
+    shake(r);
     settle(r, "the bootstrap does not end with one ID");
     work_a_while(r);
-    if (older && below(r, 3) != 0) {
-        shake(r, true); /* upgrades and rollbacks */
-        for (struct member *m = r->members; m < r->members + r->count; m++) {
-            if (m->older) {
-                crash(m);
-            }
-            m->older = false;
-        }
-        settle(r, "the upgrade does not end with one ID");
-        r->version += (uint32_t)below(r, 2);
-        for (struct member *m = r->members; m < r->members + r->count && holds(r); m++) {
-            log_origin_lead(&m->origin, r->version);
-        }
-        work_a_while(r);
+    if (r->without_ids) {
+        upgrade(r);
     }
-    if (r->version == CLUSTER_ID_VERSION &&
-        !cluster_id_is_permanent(&r->members[0].stored.cluster)) {
+    if (r->version == VERSION_OLDEST && !cluster_id_is_permanent(&r->members[0].stored.cluster)) {
         violated(r, "the ID is not permanent");
     }
 }
@@ -480,16 +478,14 @@ static void bootstrap(struct run *r)
 static void lose_one(struct run *r)
 {
     struct member *m = &r->members[below(r, r->count)];
-    if (!m->older) {
-        disk_lose(m);
-        pass(r, below(r, 500), true);
-        start(m);
-        pass(r, below(r, 500), true);
-        settle(r, "a member with an empty disk does not catch up");
-    }
+    disk_lose(m);
+    pass(r, below(r, 500), true);
+    start(m);
+    pass(r, below(r, 500), true);
+    settle(r, "a member with an empty disk does not catch up");
 }
 
-/* Returns a survivor. Where the cluster ran an older build, the empty members run this one. */
+/* Returns a survivor. */
 static struct member *lose_majority(struct run *r)
 {
     size_t first = below(r, r->count), lost = r->count / 2 + 1 + below(r, r->count / 2);
@@ -500,10 +496,8 @@ static struct member *lose_majority(struct run *r)
         m->survivor = true;
         if (i < lost) {
             disk_lose(m);
-            m->older = false;
         } else if (below(r, 3) != 0) {
             crash(m);
-            m->older = m->older && below(r, 2) == 0;
         } else {
             m->cut = below(r, 2) == 0;
         }
@@ -546,7 +540,6 @@ static void recover(struct run *r, struct member *survivor)
 {
     for (struct member *m = r->members; m < r->members + r->count; m++) {
         crash(m);
-        m->older = false;
         if (m != survivor) {
             disk_lose(m);
             m->has_disk = true;

@@ -1,8 +1,8 @@
 /* The fault "a majority restarts with empty disks", on bare replicas with the daemon's rules
  * (scheduler/replica/log_origin.h). A run:
  *
- *   1. 3 or 5 members bootstrap at different times, under crashes and partitions, or are upgraded
- *      one by one from a build without IDs. All must end with one permanent ID.
+ *   1. 3 or 5 members bootstrap at different times, under crashes and partitions, or start on
+ *      logs that were stored without IDs. All must end with one ID.
  *   2. One member returns with an empty disk, and must catch up.
  *   3. A majority restarts with empty disks, several times, and accepts commands if it can. The
  *      survivors are running, cut off or down, and then return. They must take no such command.

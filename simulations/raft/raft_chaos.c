@@ -270,7 +270,7 @@ static void node_down(struct node *n)
     c->changer = c->changer == n->id ? 0 : c->changer;
     n->start_us = chaos_now_us(c) + chaos_between(c, 1, chaos_chance(c, 80) ? 300 : 1500) * MS;
     c->result.crashes++;
-    /* A machine that dies closes nothing, and an older build ignores what closes. */
+    /* A machine that dies closes nothing, and a member may miss what closes. */
     bool closes = chaos_does(c, CHAOS_CLOSED) && chaos_chance(c, 75);
     for (uint64_t id = 1; closes && id < CHAOS_IDS; id++) {
         if (c->nodes[id].replica != NULL && chaos_chance(c, 90)) {

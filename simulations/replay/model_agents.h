@@ -1,8 +1,7 @@
 /* Models of agents. They obey the leader at once and never fail. A start takes its function's
  * start= time, a stop 20 ms, and an attempt the time that its input names. Instances do not slow
  * each other down, except that a node with starts=N has the agent's line of starts for N
- * processors. With legacy=1 it is an older agent: it gets its starts without waves, and its idle
- * instances reserve CPU. model_parents.h plays the attempts that call other functions.
+ * processors. model_parents.h plays the attempts that call other functions.
  *
  * Thread: the owner's. Reports are sent from alarms, never from inside model_agents_receive. */
 #ifndef SIMULATIONS_REPLAY_MODEL_AGENTS_H

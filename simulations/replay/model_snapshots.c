@@ -25,7 +25,7 @@ struct model_snapshot {
 
 struct model_snapshots {
     struct agenda *agenda;
-    bool legacy, changed;
+    bool changed;
     struct model_snapshot *snapshots;
     struct snapshot_cache cache;
     uint32_t standbys, existing;
@@ -77,14 +77,12 @@ static bool is_busy(const void *owner)
 static void use(struct model_snapshot *s)
 {
     snapshot_cache_use(&s->table->cache, &s->cached);
-    s->cached.worth = s->table->legacy ? 0 : s->cached.worth;
 }
 
 static void cache_enter(struct model_snapshot *s)
 {
     struct snapshot_cache *cache = &s->table->cache;
     snapshot_cache_add(cache, &s->cached, s, s->function->name.text, bytes_of_snapshot(s));
-    s->cached.worth = s->table->legacy ? 0 : s->cached.worth;
     for (struct model_snapshot *gone; (gone = snapshot_cache_evict(cache, is_busy, s)) != NULL;) {
         recount(gone, false);
     }
@@ -200,7 +198,7 @@ void model_snapshots_ended(struct model_snapshots *t, const struct digest *revis
 void model_snapshots_keep(struct model_snapshots *t, const struct snapshot_keep *m)
 {
     struct model_snapshot *s = find(t, &m->revision);
-    CHECK(s != NULL && !t->legacy);
+    CHECK(s != NULL);
     if (!s->exists) {
         return;
     }
@@ -236,9 +234,8 @@ struct snapshot_inventory *model_snapshots_inventory(struct model_snapshots *t)
 struct model_snapshots *model_snapshots_new(struct agenda *agenda, const struct node_keys *keys)
 {
     struct model_snapshots *t = mem_must(mem_zalloc(1, sizeof *t));
-    const uint64_t memory_bytes = keys->legacy != 0 ? 0 : (uint64_t)keys->memory << 20;
+    const uint64_t memory_bytes = (uint64_t)keys->memory << 20;
     t->agenda = agenda;
-    t->legacy = keys->legacy != 0;
     t->cache.bytes_max = keys->cache > 0 ? (uint64_t)keys->cache << 20
                                          : config_snapshot_memory_default(memory_bytes);
     return t;

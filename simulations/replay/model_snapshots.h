@@ -2,8 +2,7 @@
  * uses the agent's own cache and plans; times and sizes are those of proto/snapshot_costs.h.
  *
  * A revision's first start on a node is cold and creates the snapshot, which is as large as the
- * function's memory=. It counts as held while it is open or instances map it. A node with legacy=1
- * evicts the least recently used snapshot.
+ * function's memory=. It counts as held while it is open or instances map it.
  *
  * Thread: the owner's. */
 #ifndef SIMULATIONS_REPLAY_MODEL_SNAPSHOTS_H

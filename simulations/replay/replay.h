@@ -18,7 +18,6 @@ struct replay_run {
     char idle[UNIT_STRING_BYTES]; /* of every function; empty: as the workload says */
     size_t nodes_count;           /* the node lines keep their proportions */
     bool timers_as_calls;
-    bool legacy; /* every node has legacy=1 */
 
     uint64_t seeds_count;
     double cpu_s, gpu_s; /* the capacity of the nodes in no pool, integrated over time */

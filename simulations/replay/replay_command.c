@@ -28,7 +28,6 @@ enum option {
     OPTION_SET,
     OPTION_TIMERS,
     OPTION_OUT,
-    OPTION_BASELINES,
     OPTION_HELP,
     OPTIONS
 };
@@ -48,8 +47,6 @@ static const struct poptOption options[] = {
     OPTION("set", SET, "KEY=VALUE", "add a cluster setting"),
     OPTION("timers", TIMERS, "schedules|calls", "how to play a trace's timers (schedules)"),
     OPTION("out", OUT, "DIR", "write CSV files and report.html there"),
-    {"baselines", '\0', POPT_ARG_NONE, NULL, OPTION_BASELINES, "legacy=1 in all runs but the last",
-     NULL},
     {"help", 'h', POPT_ARG_NONE, NULL, OPTION_HELP, "show this help", NULL},
     POPT_TABLEEND};
 
@@ -57,7 +54,7 @@ static const char help[] =
     "\nPlays workload files and CSV traces against the scheduler's code, under a\n"
     "virtual clock. A workload file has these lines, shown with their defaults:\n\n"
     "  seconds 600\n"
-    "  node count=1 cpu=MILLIS memory=1048576 gpus=0 at=0 starts=0 legacy=0 cache=0\n"
+    "  node count=1 cpu=MILLIS memory=1048576 gpus=0 at=0 starts=0 cache=0\n"
     "  pool NAME count=0 cpu=MILLIS memory=1048576 gpus=0 starts=0 cache=0\n"
     "          min=0 max=100 boot=60 spare=95 idle=0\n"
     "  set KEY VALUE\n"
@@ -321,12 +318,6 @@ static struct status runs_plan(struct command_line *c, struct errmsg *msg)
             TRY(run_add(c, strsep(&idles, ","), nodes, msg));
         } while (idles != NULL);
     } while (sizes != NULL);
-    for (size_t i = 0; c->values[OPTION_BASELINES] != NULL && i + 1 < c->runs_count; i++) {
-        char *label = c->runs[i].label;
-        size_t size = strlen(label);
-        (void)snprintf(label + size, sizeof c->runs[i].label - size, "/legacy");
-        c->runs[i].legacy = true;
-    }
     return status_ok();
 }
 

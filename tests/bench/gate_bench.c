@@ -2,6 +2,7 @@
  * Whole calls differ more from run to run than the gate costs (access_bench.py).
  *
  *     gate_bench [CALLS] */
+#include "proto/version.h"
 #include "scheduler/core/core.h"
 #include "scheduler/state/catalog.h"
 
@@ -42,7 +43,7 @@ static struct core *cluster_new(uint32_t mode, unsigned bindings)
     struct core *c =
         mem_must(core_new(&(struct core_env){.send = env_send}, &(struct core_config){0}));
     apply(c, (struct command){.type = COMMAND_CLUSTER_VERSION,
-                              .command_cluster_version = {ACCESS_VERSION}});
+                              .command_cluster_version = {VERSION_LATEST}});
     apply(c, (struct command){
                  .type = COMMAND_ACCESS_FOUND,
                  .command_access_found = {.mode = mode, .roots = &root, .roots_count = 1}});

@@ -43,16 +43,14 @@ struct skep_call_state;
 
 /* One invocation, the handler's until it returns. */
 struct skep_call {
-    /* "v-...", as `skep why` takes it; the same in all attempts of a durable invocation. Empty when
-     * the agent is of a version that does not tell. */
+    /* "v-...", as `skep why` takes it; the same in all attempts of a durable invocation. */
     const char *invocation;
     uint64_t id;       /* the attempt's, in this process */
     const void *input; /* not terminated; NULL or any pointer when input_size is 0 */
     size_t input_size;
     void *context;                 /* the runner's */
     struct skep_call_state *state; /* private */
-    /* 1 for the first try of the invocation, 2 for the one after that; 0 when the agent is of a
-     * version that does not tell. */
+    /* 1 for the first try of the invocation, 2 for the one after that. */
     unsigned attempt;
     /* The caller's W3C trace context, as the values of these headers; empty without one. */
     const char *traceparent;

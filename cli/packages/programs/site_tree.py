@@ -105,7 +105,7 @@ def compiled_modules(tree: Path) -> list[str]:
 
 
 def environment_add(tree: Path, version: str, base: str, system_packages: str) -> None:
-    """The packages stay at the top, where older agents expect them. agent/runners/python/skep_site.py reads these files."""
+    """The packages stay at the top, where the runners expect them. agent/runners/python/skep_site.py reads these files."""
     site = tree / f"lib/python{version}/site-packages"
     if site.is_dir():  # A wheel has put data files there.
         move(site, tree)

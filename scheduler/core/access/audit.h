@@ -6,7 +6,7 @@
  *     a count: added up -> queued once a minute; a follower's go to the leader
  *
  * Failures: a held read whose record is not committed is refused; whatever else does not reach the
- * log is counted, and goes there later. Nothing is recorded below AUDIT_VERSION. */
+ * log is counted, and goes there later. Nothing is recorded below version 5. */
 #ifndef SCHEDULER_CORE_ACCESS_AUDIT_H
 #define SCHEDULER_CORE_ACCESS_AUDIT_H
 

@@ -1,5 +1,6 @@
 #include "scheduler/core/access/audit_uses.h"
 
+#include "proto/stored_versions.h"
 #include "proto/volume_command.h"
 #include "proto/volumes.h"
 #include "scheduler/state/catalog.h"
@@ -155,7 +156,7 @@ static void rollback_record(struct writer *w, const struct catalog *c,
 void audit_uses_add(struct catalog *c, const struct command *cmd, const struct audit_entry *e)
 {
     struct writer w = {.event = *e, .function = e->object, .put = chain_put, .data = c};
-    switch (catalog_cluster_version(c) >= AUDIT_VERSION_USES ? cmd->type : COMMAND_NONE) {
+    switch (catalog_cluster_version(c) >= VERSION_20 ? cmd->type : COMMAND_NONE) {
     case COMMAND_DEPLOY:
         w.event.serial = cmd->command_deploy.serial;
         w.event.address = cmd->command_deploy.address;

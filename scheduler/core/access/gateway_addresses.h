@@ -7,7 +7,7 @@
 #include "scheduler/core/access/gateways.h"
 
 /* Returns the IP address that leads to this gateway alone, as the host of a URL, whose port is
- * g->said.port. NULL: the gateway is older, or has no certificate yet. Borrowed from g. */
+ * g->said.port. NULL: the gateway has no certificate yet. Borrowed from g. */
 const char *gateway_own_host(const struct gateway *g);
 
 /* Writes the header's value: each connected gateway's own address, and then their names. What does

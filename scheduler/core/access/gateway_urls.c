@@ -15,9 +15,9 @@ static size_t place_among_members(const struct core *c, const struct gateway *g)
     return before;
 }
 
-static int url_rank(const struct core *c, const struct gateway *g)
+static bool has_domain(const struct core *c, const struct gateway *g)
 {
-    return gateway_domain(c, g)[0] != '\0' ? 2 : g->said.serves_ports;
+    return gateway_domain(c, g)[0] != '\0';
 }
 
 /* A skep-web with a functions.domain comes first, and then the oldest member. So URLs change
@@ -25,8 +25,8 @@ static int url_rank(const struct core *c, const struct gateway *g)
 static bool is_better_for_urls(const struct core *c, const struct gateway *g,
                                const struct gateway *other)
 {
-    if (url_rank(c, g) != url_rank(c, other)) {
-        return url_rank(c, g) > url_rank(c, other);
+    if (has_domain(c, g) != has_domain(c, other)) {
+        return has_domain(c, g);
     }
     if (place_among_members(c, g) != place_among_members(c, other)) {
         return place_among_members(c, g) < place_among_members(c, other);

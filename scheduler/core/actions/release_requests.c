@@ -38,7 +38,7 @@ static void move_make(const struct action *a, const struct function_state *f, ui
     out->type = COMMAND_RELEASE_MOVE;
     out->command_release_move =
         (struct command_release_move){.cause = RELEASE_CAUSE_USER, .reason = ""};
-    release_moves_end(a->core, f, state, a->arena, &out->command_release_move);
+    release_moves_end(f, state, a->arena, &out->command_release_move);
 }
 
 /* With the argument step, only the next step begins. After the last step, that is the end. */

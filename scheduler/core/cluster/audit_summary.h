@@ -10,7 +10,6 @@
 #include "scheduler/core/model/alerts.h"
 
 enum {
-    AUDIT_SUMMARY_VERSION = 8,
     AUDIT_SUMMARY_FIRST_MS = 15 * 60 * 1000, /* by then each node has had an isolation check */
     AUDIT_SUMMARY_EVERY_MS = 24 * 3600 * 1000,
     AUDIT_SUMMARY_GAP_MS_MIN = 60 * 1000, /* between summaries that users ask for */

@@ -3,6 +3,7 @@
 #include "common/dates.h"
 #include "common/mem.h"
 #include "proto/codec.h"
+#include "proto/stored_versions.h"
 #include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/function_sync.h"
@@ -21,7 +22,6 @@
 #include <string.h>
 
 enum { FRAME_HEAD = 4, FRAME_MAX = RESTORE_BYTES_MAX, DAY_MS = 24 * 3600 * 1000 };
-enum { LARGE_STATE_VERSION = 6 };
 
 /* Never changed once made; a pin shares it. */
 struct restore_piece {
@@ -268,9 +268,8 @@ static struct status piece_check(const struct core *c, const struct command_rest
                            HASH_COUNT(c->catalog.functions),
                            (unsigned)jobs_count(&c->catalog.jobs));
     }
-    const int max = catalog_cluster_version(&c->catalog) < LARGE_STATE_VERSION
-                        ? RESTORE_SMALL_BYTES_MAX
-                        : RESTORE_BYTES_MAX;
+    const int max = catalog_cluster_version(&c->catalog) < VERSION_10 ? RESTORE_SMALL_BYTES_MAX
+                                                                      : RESTORE_BYTES_MAX;
     if (p->total > (uint64_t)max) {
         return status_fail(msg, STATUS_LIMIT,
                            "the backup's state has %" PRIu64 " bytes; at most %d can be restored",

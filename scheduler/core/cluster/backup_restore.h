@@ -23,7 +23,7 @@
 
 enum {
     RESTORE_BYTES_MAX = 1984 << 20,    /* of all pieces, which a Raft snapshot must hold */
-    RESTORE_SMALL_BYTES_MAX = 1 << 30, /* the same before cluster version 6 */
+    RESTORE_SMALL_BYTES_MAX = 1 << 30, /* the same before cluster version 10 */
     RESTORE_PIECE_BYTES_MAX = 512 << 10,
 };
 

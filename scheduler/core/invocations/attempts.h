@@ -143,10 +143,8 @@ void attempt_enter(struct core_time now, struct attempt *a, struct instance *i);
 void attempt_leave(struct attempt *a);
 /* The agent is told to cancel the attempt. Its slot stays taken until the agent reports the end. */
 void attempt_abandon(struct core *c, struct attempt *a, const char *reason);
-/* Tells the agent to end a call whose caller was lost in a failure. The call's children go on. An
- * older agent would cancel them, and is told nothing. reads: as in struct node. */
-void attempt_orphan_cancel(struct core *c, uint64_t agent, uint32_t reads, uint64_t term,
-                           struct cancel x);
+/* Tells the agent to end a call whose caller was lost in a failure. The call's children go on. */
+void attempt_orphan_cancel(struct core *c, uint64_t agent, uint64_t term, struct cancel x);
 /* From now on nobody is answered. */
 void attempt_part_from_peer(struct core *c, struct attempt *a);
 /* Frees an attempt that has left its instance or its queue. */

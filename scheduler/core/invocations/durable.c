@@ -18,7 +18,6 @@
 #include "scheduler/core/invocations/limit_turns.h"
 #include "scheduler/core/invocations/nested_cancels.h"
 #include "scheduler/core/invocations/outcomes.h"
-#include "scheduler/core/invocations/payload_parts.h"
 #include "scheduler/core/invocations/schedules.h"
 #include "scheduler/core/invocations/tenants.h"
 #include "scheduler/core/invocations/unstored.h"
@@ -438,7 +437,7 @@ static struct instance *instance_for(const struct core *c, const struct places *
     if (is_root && avoids_canary(c, f, j) && i->side == f->canary && !release_split_overflows(f)) {
         i = p->sides[false];
     }
-    return i != NULL && j->large ? payload_parts_place(c, i) : i;
+    return i;
 }
 
 /* Takes the next job, and sets *i to its instance. A job that no free instance takes goes to the

@@ -14,8 +14,7 @@
 struct former_call {
     struct id128 id, instance;
     uint32_t attempt;
-    uint32_t reads; /* the agent's version */
-    uint64_t term;  /* in which it was sent */
+    uint64_t term; /* in which it was sent */
     struct peer *caller, *agent;
     uint64_t request;
     uint64_t queue_us;
@@ -61,7 +60,6 @@ bool former_calls_keep(struct core *c, struct core_time now, struct attempt *a)
     *k = (struct former_call){.id = a->id,
                               .instance = a->instance->id,
                               .attempt = a->attempt,
-                              .reads = n->reads,
                               .term = c->term,
                               .caller = peer_find(c, a->peer),
                               .agent = peer_find(c, n->peer),
@@ -262,7 +260,7 @@ void former_calls_close(struct core *c, const char *message)
         struct former_call *k = c->former->by_id;
         const struct cancel x = {
             .invocation = k->id, .attempt = k->attempt, .instance = k->instance};
-        attempt_orphan_cancel(c, k->agent->handle, k->reads, k->term, x);
+        attempt_orphan_cancel(c, k->agent->handle, k->term, x);
         call_fail(c, k, STATUS_UNKNOWN, message);
     }
     mem_free(c->former);

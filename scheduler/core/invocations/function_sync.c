@@ -234,7 +234,7 @@ static void state_follow(struct core *c, struct core_time now, struct function_s
     struct instance *i;
     DL_FOREACH(f->instances, i) {
         if (instance_is_live(i) && f->base == NULL) {
-            i->packed = function_packs(c, &i->side->revision->spec);
+            i->packed = function_packs(&i->side->revision->spec);
         }
         /* It was started when its revision was current, for holds that do not name a canary. */
         if (i->side == f->held_canary && i->side != canary_before && !i->spent) {

@@ -115,7 +115,7 @@ enum status_code output_queue_verdict(const struct output_upload *u, enum status
         (u->attempt->attempt > OUTPUT_EXCUSED_MAX && (output_queue_is_first(u) || !u->preempted))) {
         return code;
     }
-    /* Older runners give up after a minute of refusals. */
+    /* The library in an older revision gives up after a minute of refusals. */
     const bool excused = code == STATUS_TIMEOUT
                              ? u->waited || u->preempted
                              : code == STATUS_FAILED && (u->waits || u->preempted);

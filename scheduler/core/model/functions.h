@@ -202,9 +202,8 @@ uint32_t function_instances_all(const struct function_state *f);
 void function_wake(struct core *c, struct function_state *f);
 void function_rest(struct core *c, struct function_state *f);
 
-/* Whether calls fill one instance before the next. Spreading would split the sessions of a web app,
- * which cannot set web.affinity in an older cluster. */
-bool function_packs(const struct core *c, const struct function_spec *spec);
+/* Whether calls fill one instance before the next. */
+bool function_packs(const struct function_spec *spec);
 
 /* The instances that take calls, those of the revision before among them. */
 uint32_t function_serving(const struct function_state *f);

@@ -216,7 +216,7 @@ struct instance *instance_new(struct core *c, struct core_time now, struct funct
         own.spec = r == NULL ? NULL : &r->spec;
     }
     settings_take(i, own.spec);
-    i->packed = own.spec != NULL && function_packs(c, own.spec);
+    i->packed = own.spec != NULL && function_packs(own.spec);
     if (f->hold != HOLD_NONE) {
         i->concurrency = 1;
         i->connections_max = UINT32_MAX / 2; /* until instance_limit */

@@ -5,7 +5,6 @@
 #include "proto/version.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/nodes.h"
-#include "scheduler/state/image_forms.h"
 #include "scheduler/state/pools.h"
 
 #include <string.h>
@@ -25,36 +24,6 @@ static bool digest_of_pin(const char *pin, struct digest *out)
 bool node_image_of(const struct function_spec *spec, struct digest *out)
 {
     return digest_of_pin(spec->layers_count > 0 ? spec->layers[0].value : spec->image, out);
-}
-
-static uint32_t image_version(const struct image_spec *image)
-{
-    if (image->bytes > IMAGE_SMALL_BYTES_MAX) {
-        return IMAGE_LARGE_VERSION;
-    }
-    if (image_spec_is_named_by_lists(image)) {
-        return IMAGE_NAME_VERSION;
-    }
-    return image->content_chunks > 0 ? IMAGE_CONTENT_VERSION : 0;
-}
-
-uint32_t node_images_version(const struct core *c, const struct function_spec *spec)
-{
-    uint32_t version = 0;
-    for (size_t k = 0; k < spec->layers_count; k++) {
-        const char *key = spec->layers[k].key;
-        if (strchr(key, '.') != NULL || layer_kind_find(key) > LAYER_CONDA) {
-            version = LAYER_STACKS_VERSION;
-        }
-    }
-    struct catalog_image *images[SPEC_IMAGES_MAX];
-    for (size_t k = images_of_spec(&c->catalog.images, spec, images); k > 0; k--) {
-        const uint32_t needed = image_version(&images[k - 1]->spec);
-        if (needed > version) {
-            version = needed;
-        }
-    }
-    return version;
 }
 
 uint32_t node_images_oldest_agent(const struct core *c)

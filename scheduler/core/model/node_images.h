@@ -12,10 +12,7 @@ const char *node_layer_pin(const struct function_spec *spec, size_t index);
 void node_images_forget(struct core *c, struct node *n);
 /* The digest of the image or layer that placement prefers nodes by. False: it has none. */
 bool node_image_of(const struct function_spec *spec, struct digest *out);
-/* The version that an agent needs to fetch the function's images; 0: any. */
-uint32_t node_images_version(const struct core *c, const struct function_spec *spec);
-/* The version of the oldest agent that is connected, or that a pool's machines had. A deploy builds
- * layers that this agent can run. */
+/* The version of the oldest agent that has connected, or that a pool's machines had. */
 uint32_t node_images_oldest_agent(const struct core *c);
 /* Call it when n is told to fetch the image NAME@sha256:DIGEST. Finds another node that n can get
  * the image from (image_chains.h), none when n has it: name and address, borrowed from the node.

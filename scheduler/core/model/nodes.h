@@ -24,7 +24,7 @@ enum {
 
 /* How the node protects user data on its disk, as in node_register. */
 struct node_encryption {
-    char method[NODE_ENCRYPTION_BYTES]; /* empty: its agent does not say */
+    char method[NODE_ENCRYPTION_BYTES]; /* empty until its agent registers */
     char why[NODE_ENCRYPTION_TEXT_BYTES];
     char plaintext[NODE_ENCRYPTION_TEXT_BYTES];
 };
@@ -69,9 +69,8 @@ struct node {
     struct pair *labels; /* the labels that count: label_updates.h */
     size_t claims_count, labels_count;
     struct name reserved_for; /* a namespace (reserved_nodes.h); empty: all share the node */
-    uint32_t processors;      /* of its machine; 0: its agent does not say */
+    uint32_t processors;      /* of its machine; 0: not known */
     struct instance *wave;    /* the starts that need those processors */
-    bool idle_frees_cpu;      /* its agent starts instances in the CPU of idle ones */
     uint64_t overbooked_us;   /* since when more than its CPU is at work; 0: not so */
     bool egress;              /* can give instances a network */
     bool clock_told;
@@ -96,9 +95,8 @@ struct node {
     /* the agent has reported snapshots; false while the node is lost */
     bool snapshots_said;
     uint64_t snapshots_term, snapshots_peer; /* of the last inventory that came to a leader */
-    /* the agent has reported the walls that it does without */
-    bool walls_said;
-    bool interruptible;                      /* as in node_register */
+    bool walls_known;   /* an agent has registered, and named the walls that it does without */
+    bool interruptible; /* as in node_register */
     char egress_why[NODE_CELLS_WHY_BYTES];   /* as in heartbeat */
     char walls_not_needed[WALLS_TEXT_BYTES]; /* "landlock, cgroup_io" */
     char python[8];                          /* MAJOR.MINOR; empty: not known */

@@ -88,7 +88,7 @@ static void time_before_adoption_add(struct core *c, struct instance *i)
         }
     }
     /* An adopted instance reserves its CPU for a second, however long it has been idle. */
-    if (i->node->idle_frees_cpu && i->shelf != SHELF_NONE) {
+    if (i->shelf != SHELF_NONE) {
         levels.values[LEDGER_CPU_RESERVED] = 0;
     }
     if (usage_of(i) != NULL) {

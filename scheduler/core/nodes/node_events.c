@@ -236,7 +236,7 @@ static void keep_claims(struct node *n, const struct node_register *r)
 static void keep_walls(struct node *n, const struct node_register *r)
 {
     size_t used = 0;
-    n->walls_said = r->walls_said;
+    n->walls_known = true;
     n->interruptible = r->interruptible;
     n->walls_not_needed[0] = '\0';
     for (size_t i = 0; i < r->walls_not_needed_count && used < sizeof n->walls_not_needed; i++) {
@@ -263,10 +263,9 @@ static bool keep_abilities(struct node *n, const struct heartbeat *h)
 
 static void keep_writable_root(struct node *n, const struct node_register *r)
 {
-    const bool explained = r->writable_root_why != NULL && r->writable_root_why[0] != '\0';
     n->writable_root = r->writable_root;
     (void)snprintf(n->writable_root_why, sizeof n->writable_root_why, "%s",
-                   explained ? r->writable_root_why : "its agent is too old; upgrade it");
+                   r->writable_root_why == NULL ? "" : r->writable_root_why);
 }
 
 static void keep_gvisor(struct node *n, const char *platform, const char *why)
@@ -328,7 +327,6 @@ void nodes_register(struct core *c, struct core_time now, uint64_t peer, const s
     n->memory_bytes = m->node_register.memory_bytes;
     lease_renew(c, now, n);
     n->processors = m->node_register.processors;
-    n->idle_frees_cpu = m->node_register.idle_frees_cpu;
     n->answers_former = m->node_register.answers_former;
     n->egress = m->node_register.egress;
     clock_heard(n, now, m->node_register.unix_ms);
@@ -516,7 +514,7 @@ static void calls_cancel(struct core *c, const struct instance *i)
     for (const struct attempt *a = n->peer != 0 ? i->attempts : NULL; a != NULL; a = a->next) {
         if (a->job == NULL && a->held == HELD_NOT && a->routed == ROUTED_NOT) {
             attempt_orphan_cancel(
-                c, n->peer, n->reads, c->term,
+                c, n->peer, c->term,
                 (struct cancel){.invocation = a->id, .attempt = a->attempt, .instance = i->id});
         }
     }

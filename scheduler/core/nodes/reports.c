@@ -40,9 +40,7 @@ static const char *no_room(const struct core *c, const struct node *n,
         HASH_COUNT(c->instances) >= CORE_INSTANCES_MAX) {
         return "more instances than the leader can track";
     }
-    const struct fleet_use use = fleet_node_use(n->placed);
-    bool full = (!n->idle_frees_cpu && use.cpu_millis >= n->cpu_millis) ||
-                use.memory_bytes >= n->memory_bytes;
+    const bool full = fleet_node_use(n->placed).memory_bytes >= n->memory_bytes;
     return full && !has_work(r) ? "more instances than the node has capacity for" : NULL;
 }
 
@@ -170,7 +168,7 @@ static bool orphan_cancel(struct core *c, const struct node *n, const struct att
         known = known->next;
     }
     if (known == NULL || !known->canceled) {
-        attempt_orphan_cancel(c, n->peer, n->reads, c->term, x);
+        attempt_orphan_cancel(c, n->peer, c->term, x);
         return false;
     }
     struct message again = {.type = MESSAGE_CANCEL, .term = c->term, .cancel = x};

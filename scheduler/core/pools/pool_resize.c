@@ -250,8 +250,7 @@ static void stall_note(const struct pool_look *k)
     } else if (k->counts.serving >= pool_surge_max(&k->core->catalog, p) &&
                k->counts.serving == p->spec.max) {
         (void)snprintf(text, REASON_BYTES_MAX, "max leaves no place for a successor: %s",
-                       p->spec.max < POOL_MACHINES_MAX ? "raise it, or run skep cluster finalize"
-                                                       : "remove a node");
+                       p->spec.max < POOL_MACHINES_MAX ? "raise it" : "remove a node");
     }
 }
 

@@ -16,7 +16,7 @@ static void template_record(struct pool_look *k)
 {
     const struct catalog_pool *p = k->pool;
     struct machine_size size;
-    if (pool_template_news(k->core, p, k->watch, &size)) {
+    if (pool_template_news(p, k->watch, &size)) {
         pool_propose(k, &(struct command){.type = COMMAND_POOL_LEARN,
                                           .command_pool_learn = {.name = p->name,
                                                                  .generation = p->generation,

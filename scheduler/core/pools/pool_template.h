@@ -11,7 +11,7 @@
 void pool_template_follow(struct core *c, const struct catalog_pool *p, struct pool_watch *w);
 /* What the pool's record should have learned. False: it is up to date. Borrowed until the next
  * pool_template_follow. */
-bool pool_template_news(const struct core *c, const struct catalog_pool *p,
-                        const struct pool_watch *w, struct machine_size *out);
+bool pool_template_news(const struct catalog_pool *p, const struct pool_watch *w,
+                        struct machine_size *out);
 
 #endif

@@ -88,7 +88,7 @@ struct deployer {
     const char *by;
 };
 
-/* A revision has only its first deploy, and a function of an older cluster has no changes. */
+/* A revision has only its first deploy, and a function from before version 10 has no changes. */
 static struct deployer last_deployer(const struct catalog_function *f)
 {
     for (size_t k = f->changes != NULL ? f->changes->count : 0; k > 0; k--) {

@@ -127,7 +127,7 @@ static void put_walls(struct table *t, const struct node *n)
     char text[WALLS_TEXT_BYTES + 16];
     (void)snprintf(text, sizeof text, "%s%s",
                    n->walls_not_needed[0] == '\0' ? "all" : "not needed: ", n->walls_not_needed);
-    put(t, "walls", VALUE_TEXT, n->walls_said ? text : "unknown");
+    put(t, "walls", VALUE_TEXT, n->walls_known ? text : "unknown");
 }
 
 static void list_add(struct buffer *b, const char *separator, const struct node_label *l,
@@ -408,12 +408,10 @@ struct status ask_drain(const struct core *c, const struct query *q, struct tabl
         put(t, "waits", VALUE_TEXT, text);
     }
     if (n->instances_count == 0 && !drain_is_over(n)) {
-        bool silent = n->beat.sequence > 0 && n->beat.results_kept == 0;
         row_begin(t);
         put(t, "waits", VALUE_TEXT,
-            silent ? "the agent is too old to report its pending results; upgrade it"
-            : n->beat.results_kept > 1 ? "the agent holds results that are not acknowledged"
-                                       : "the agent has not yet reported that it is empty");
+            n->beat.results_kept > 1 ? "the agent holds results that are not acknowledged"
+                                     : "the agent has not yet reported that it is empty");
     }
     return status_ok();
 }

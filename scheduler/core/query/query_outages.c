@@ -44,16 +44,6 @@ static uint64_t instances_on(const struct function_state *f, const char *nodes)
     return count;
 }
 
-static bool gateways_report_stalls(const struct core *c)
-{
-    for (const struct gateway *g = c->gateways; g != NULL; g = g->next) {
-        if (!g->said.reports_stalls) {
-            return false;
-        }
-    }
-    return true;
-}
-
 /* Every way to reach a web function, whichever gateway or name a user has: its default host at each
  * gateway's domain, its custom hosts, and its port on any host. */
 static void put_hosts(const struct core *c, struct table *t, const struct function_spec *spec)
@@ -81,7 +71,6 @@ struct status ask_outages(const struct core *c, const struct query *q, struct ta
                           struct errmsg *msg)
 {
     (void)msg;
-    const bool gateways_watch = gateways_report_stalls(c);
     for (const struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
         const struct outages *o = &f->outages;
         if (f->current == NULL || o->successes + o->open.to_us == 0 || !gate_sees(c, f->name)) {
@@ -100,7 +89,7 @@ struct status ask_outages(const struct core *c, const struct query *q, struct ta
         put_bool(t, "has_traffic", has_traffic(f, t->now));
         put_number(t, "on_nodes", instances_on(f, q->node));
         put_number(t, "unrouted", o->unrouted);
-        put_bool(t, "gateways_watch", gateways_watch);
+        put_bool(t, "gateways_watch", true); /* The CLI of 0.3.0 reads it. */
         const struct access_scope scope = access_scope_of(f->name);
         put_url(c, t, &f->current->spec, gate_reads_code(c, &scope));
         if (f->current->spec.web && gate_reads_code(c, &scope)) {

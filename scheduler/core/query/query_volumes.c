@@ -167,7 +167,7 @@ void why_directories(const struct core *c, struct line *l, const struct node *n,
         } else if (volume_is_shared(v)) {
             line_say(l, "%s%s", separator,
                      catalog_setting_find(&c->catalog, SHARED_SETTING, NULL) != NULL
-                         ? "upgrade its agent, for shared volumes"
+                         ? "wait until its agent has reported its shared volumes"
                          : "mount a shared filesystem, and run skep setting set " SHARED_SETTING
                            " PATH");
         } else if (down) {
@@ -186,7 +186,7 @@ void why_disk(struct line *l, const struct node *n, bool share)
     char all[UNIT_STRING_BYTES], held[UNIT_STRING_BYTES];
     if (v->disk_bytes == 0) {
         line_say(l, "enable caches and scratch disks there (%s)",
-                 v->why == NULL ? "its agent is too old" : v->why);
+                 v->why == NULL ? "its agent has not reported its disk" : v->why);
         return;
     }
     unit_format(UNIT_BYTES, v->disk_bytes, all);

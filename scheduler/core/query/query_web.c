@@ -42,7 +42,7 @@ static const char *port_host(const struct core *c, const struct gateway *g)
 static uint32_t port_in_url(const struct core *c, const struct gateway *g, const char *function)
 {
     const struct catalog_function *f = catalog_function_find(&c->catalog, function);
-    return f != NULL && g != NULL && g->said.serves_ports && gateway_domain(c, g)[0] == '\0' &&
+    return f != NULL && g != NULL && gateway_domain(c, g)[0] == '\0' &&
                    !function_port_is_on_trial(c, function)
                ? function_port(&c->catalog, f)
                : 0;
@@ -148,8 +148,7 @@ static void why_relayed(const struct core *c, const char *function, struct table
 static void why_no_url(const struct core *c, const struct catalog_function *f, struct table *t)
 {
     struct line l = {.used = 0};
-    struct errmsg why = {
-        .text = "no skep-web that serves functions is connected; start or upgrade skep-web"};
+    struct errmsg why = {.text = "no skep-web that serves functions is connected; start skep-web"};
     const struct catalog_setting *member = c->catalog.gateways;
     if (c->gateways == NULL && member != NULL) {
         line_say(&l,

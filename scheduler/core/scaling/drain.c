@@ -140,7 +140,7 @@ void drain_explain(const struct instance *i, struct core_time now, char *out, si
 
 void drain_heartbeat(struct node *n, const struct heartbeat *h)
 {
-    /* One more than it holds; 0: an agent that does not say. */
+    /* results_kept is one more than the agent holds. */
     n->drain.clean = n->instances == NULL && h->instances_count == 0 && h->results_kept == 1;
 }
 

@@ -20,7 +20,7 @@ enum {
 
 static bool is_overbooked(const struct node *n)
 {
-    return n->idle_frees_cpu && fleet_node_use(n->placed).cpu_millis > n->cpu_millis;
+    return fleet_node_use(n->placed).cpu_millis > n->cpu_millis;
 }
 
 static void released_set(struct core *c, struct instance *i, bool released)
@@ -39,9 +39,7 @@ static void released_set(struct core *c, struct instance *i, bool released)
 
 uint64_t idle_cpu_due_us(const struct instance *i)
 {
-    return i->cpu_released || !i->node->idle_frees_cpu || i->shelf == SHELF_NONE
-               ? UINT64_MAX
-               : i->used_us + RELEASE_AFTER_US;
+    return i->cpu_released || i->shelf == SHELF_NONE ? UINT64_MAX : i->used_us + RELEASE_AFTER_US;
 }
 
 void idle_cpu_look(struct core *c, struct core_time now, struct instance *i)
@@ -75,7 +73,7 @@ void idle_cpu_adopt(struct core *c, struct instance *i, bool idle)
 
 void idle_cpu_lend(struct core *c, struct instance *i)
 {
-    if (!i->cpu_released && i->node->idle_frees_cpu && i->waiting > 0 && !instance_works(i)) {
+    if (!i->cpu_released && i->waiting > 0 && !instance_works(i)) {
         released_set(c, i, true);
     }
 }

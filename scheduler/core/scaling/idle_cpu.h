@@ -4,14 +4,13 @@
  * working instances that rank last take no new work, and stop when they are idle.
  *
  * Memory and GPUs stay reserved, and a quota counts the CPU of idle instances too, so that waking
- * cannot exceed it. An older agent refuses starts by the requests of all its instances, so on its
- * node nothing is released. */
+ * cannot exceed it. */
 #ifndef SCHEDULER_CORE_SCALING_IDLE_CPU_H
 #define SCHEDULER_CORE_SCALING_IDLE_CPU_H
 
 #include "scheduler/core/base/parts.h"
 
-/* When the instance, which is idle, releases its CPU; UINT64_MAX: it has, or never does. */
+/* When the instance, which is idle, releases its CPU; UINT64_MAX: it has, or is not idle. */
 uint64_t idle_cpu_due_us(const struct instance *i);
 /* Releases the CPU of an idle instance, if that is due and no work is about to reach it. */
 void idle_cpu_look(struct core *c, struct core_time now, struct instance *i);

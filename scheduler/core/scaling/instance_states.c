@@ -68,7 +68,7 @@ void instance_refile(struct core *c, struct instance *i)
         function_wake(c, i->function);
     }
     i->was_usable = usable;
-    if (i->cpu_released && (instance_works(i) || !i->node->idle_frees_cpu)) {
+    if (i->cpu_released && instance_works(i)) {
         idle_cpu_take_back(c, i);
     }
     bool idle = usable && i->inflight + i->foreign == 0;

@@ -60,8 +60,7 @@ bool release_group_is_bystander(const struct function_state *f);
 /* The longest timeout of its members' revisions. */
 uint64_t release_group_timeout_ms(const struct release_group *g);
 /* Whether a move to that state must be gradual. */
-bool release_group_ends_gradually(const struct core *c, const struct release_group *g,
-                                  uint32_t state);
+bool release_group_ends_gradually(const struct release_group *g, uint32_t state);
 
 /* Called each round while it is ending. True: it may end. */
 bool release_group_settle(struct core_time now, struct release_group *g);

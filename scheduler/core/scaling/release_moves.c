@@ -205,14 +205,14 @@ static struct release_figures *figures_new(const struct function_state *f, struc
     return figures;
 }
 
-void release_moves_end(const struct core *c, const struct function_state *f, uint32_t state,
-                       struct arena *a, struct command_release_move *m)
+void release_moves_end(const struct function_state *f, uint32_t state, struct arena *a,
+                       struct command_release_move *m)
 {
     const struct release_group *g = f->release_group;
     m->name = f->name;
     m->id = f->release->record->id;
     m->state = state;
-    m->gradual = release_group_ends_gradually(c, g, state);
+    m->gradual = release_group_ends_gradually(g, state);
     m->figures = figures_new(f, a);
     m->figures_count = RELEASE_SIDES;
     m->members = mem_must(arena_zalloc(a, g->changed, sizeof *m->members));
@@ -258,7 +258,7 @@ static void move_propose(struct core *c, struct core_time now, struct release_gr
     if (m.state == RELEASE_SHIFTING) {
         m.step = r->state == RELEASE_STARTING ? 0 : r->step + 1;
     } else {
-        release_moves_end(c, g->members, m.state, &a, &m);
+        release_moves_end(g->members, m.state, &a, &m);
     }
     g->proposed = m.state;
     const struct command cmd = {

@@ -9,8 +9,8 @@
 void release_moves_tick(struct core *c, struct core_time now, struct function_state *f);
 /* Fills in the name, the ID and the figures of a move that ends f's release with that state, and
  * whether it is gradual. The lists are in the arena. */
-void release_moves_end(const struct core *c, const struct function_state *f, uint32_t state,
-                       struct arena *a, struct command_release_move *m);
+void release_moves_end(const struct function_state *f, uint32_t state, struct arena *a,
+                       struct command_release_move *m);
 /* What the function's open release waits for. */
 void release_moves_explain(const struct core *c, struct core_time now,
                            const struct function_state *f, char out[REASON_BYTES_MAX]);

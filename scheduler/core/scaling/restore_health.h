@@ -32,7 +32,6 @@ enum {
     RESTORE_EXCUSED_MS = 10 * 60 * 1000,
     RESTORE_IDLE_MS = 2 * 60 * 1000,
     RESTORE_PROBATION_MS = 1000,
-    SNAPSHOT_QUARANTINE_VERSION = 21, /* of the agent */
 };
 
 /* Of an instance. All zeros: no attempt has ended. */

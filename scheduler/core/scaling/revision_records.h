@@ -1,6 +1,5 @@
 /* What the leader knows about a function's revisions: the replicated record
- * (scheduler/state/revision_history.h), and its own observations until they are committed. A
- * cluster before REVISION_HISTORY_VERSION commits none, so they end with the leader's term. */
+ * (scheduler/state/revision_history.h), and its own observations until they are committed. */
 #ifndef SCHEDULER_CORE_SCALING_REVISION_RECORDS_H
 #define SCHEDULER_CORE_SCALING_REVISION_RECORDS_H
 
@@ -29,8 +28,6 @@ void revision_records_prove(struct core *c, struct function_state *f, const stru
                             enum revision_proof proof);
 /* Has the next round commit what the function's record lacks. */
 void revision_records_due(struct core *c, struct function_state *f);
-/* The same for all functions, after the cluster version has changed. */
-void revision_records_upgraded(struct core *c);
 /* Proposes the next command that is due. */
 void revision_records_tick(struct core *c, struct core_time now, struct function_state *f);
 

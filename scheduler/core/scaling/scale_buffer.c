@@ -59,7 +59,7 @@ static bool lacks(const struct function_state *f)
 static void load_follow(struct core *c, struct core_time now, struct function_state *f)
 {
     const struct function_spec *spec = f->current == NULL ? NULL : &f->current->spec;
-    if (spec == NULL || function_packs(c, spec) || spec->concurrency + spec->web_connections <= 1) {
+    if (spec == NULL || function_packs(spec) || spec->concurrency + spec->web_connections <= 1) {
         f->load = (struct load_target){0};
         return;
     }

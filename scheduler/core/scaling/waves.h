@@ -2,8 +2,8 @@
  * (agent/core/start_line.h). A function gets twice that many starts on the node, and the next when
  * one of them ends. So a burst gets the instances that can start in time to be of use.
  *
- * A start passes a full wave if a comparable node's wave has space (scale.c). Nodes whose agent
- * does not report its processors have no bound. */
+ * A start passes a full wave if a comparable node's wave has space (scale.c). A node whose
+ * processors are not known has no bound. */
 #ifndef SCHEDULER_CORE_SCALING_WAVES_H
 #define SCHEDULER_CORE_SCALING_WAVES_H
 

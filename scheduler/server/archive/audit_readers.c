@@ -71,8 +71,7 @@ void audit_readers_put(struct audit_files *a, struct audit_reader r)
     if (!r.member && !core_is_leader(s->core)) {
         fail(s, &r, STATUS_NOT_LEADER, "this scheduler is not the leader");
     } else if (audit_files_chain(a)->number == 0) {
-        fail(s, &r, STATUS_UNSUPPORTED,
-             "the audit log needs cluster version 5: see `skep cluster status`");
+        fail(s, &r, STATUS_UNAVAILABLE, "this scheduler has no audit records yet");
     } else {
         enqueue(a, &r);
     }

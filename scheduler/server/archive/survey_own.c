@@ -36,7 +36,7 @@ static void state_look(struct survey_own *o, const struct job_table *t)
     if (oldest != NULL) {
         char id[ID_STRING_BYTES];
         id_format(oldest->id, INVOCATION_PREFIX, id);
-        finding_count(f, id, oldest->created_ms, o->cluster_ms);
+        finding_count(f, id, jobs_retained_since_ms(t, oldest->created_ms), o->cluster_ms);
         f->count = jobs_count(t);
     }
     for (uint32_t i = 0; i < t->markers_count; i++) {

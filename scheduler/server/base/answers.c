@@ -85,7 +85,7 @@ static struct status encode_again(struct server *s, const struct message *m)
     return message_encode(m, &s->encode);
 }
 
-/* Nothing slows a log that an old agent sends: the reader is told how much it misses. */
+/* For a reader whose queue is full: it is told how much it misses. */
 static struct status log_skip(struct server *s, const struct message *m, bool overtakes)
 {
     struct message skipped = *m;

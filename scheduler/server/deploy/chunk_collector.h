@@ -8,7 +8,7 @@
  *     follower reports its time when it first confirms chunks of a deploy, and the leader returns
  *     that time. The follower waits until it has applied what the leader had applied.
  *   - command_image_gc names a time an hour ago. It bounds how long an upload that never ends can
- *     keep other chunks, and it reaches older schedulers.
+ *     keep other chunks.
  *
  * While an image's chunk list is missing, nothing is removed, unless all schedulers lack that list.
  *

@@ -21,6 +21,6 @@ void chunk_encryption_tick(struct server *s);
  * the cluster's state yet, and must write no chunk. */
 bool chunk_encryption_decide(struct server *s);
 /* Chunks leave a data key on request, or some rotations before the state drops the key. */
-struct chunk_key_rule chunk_encryption_rule(const struct key_table *keys, uint32_t cluster_version);
+struct chunk_key_rule chunk_encryption_rule(const struct key_table *keys);
 
 #endif

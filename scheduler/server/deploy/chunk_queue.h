@@ -12,7 +12,8 @@
 enum {
     CHUNK_QUEUE_BYTES_MAX = 256 << 20,
     CHUNK_QUEUE_ITEMS_MAX = 4096,
-    /* A client that tries again is refused earlier. The rest is for older clients. */
+    /* A client that tries again is refused earlier. The rest is for restores and for other
+     * schedulers. */
     CHUNK_QUEUE_RETRY_BYTES = 64 << 20,
 };
 

@@ -15,7 +15,7 @@ enum {
 };
 
 struct open_upload {
-    uint64_t id; /* 0: of an older client, or a restore */
+    uint64_t id; /* 0: of a restore */
     struct name user;
     uint64_t peer; /* the latest session */
     struct access_scope space;

@@ -6,9 +6,9 @@
  * with the reservation, the session, the user's right or the leadership, and with a put by message.
  *
  * While an upload is open, chunk_collector.h spares the chunks that were used since it began. An
- * upload also ends when its client disconnects or is silent. Older clients and restores neither
- * number their uploads nor reserve: each user has one such upload, which is admitted chunk by
- * chunk, and ends with a refusal, a deploy, a disconnect unless it may be a restore, or an hour of
+ * upload also ends when its client disconnects or is silent. Restores neither number their
+ * uploads nor reserve. Each user has one upload without a number, which is admitted chunk by chunk,
+ * and ends with a refusal, a deploy, a disconnect unless it may be a restore, or an hour of
  * silence.
  *
  * Thread: the loop's. */

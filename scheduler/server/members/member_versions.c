@@ -70,6 +70,19 @@ struct status versions_check_known(struct server *s, const char *name, struct er
     return h == NULL ? status_ok() : check(s, name, h->speaks, h->build, msg);
 }
 
+uint64_t versions_voter_below(struct server *s, uint32_t version)
+{
+    struct replica_member members[REPLICA_MEMBERS_MAX];
+    const size_t count = replica_members(s->replica, members);
+    for (const struct replica_member *m = members; m < members + count; m++) {
+        const struct session *p = members_session(s, m->id, false);
+        if (m->role == REPLICA_VOTER && p != NULL && p->speaks.max < version) {
+            return m->id;
+        }
+    }
+    return 0;
+}
+
 void versions_tell(struct server *s)
 {
     struct replica_member members[REPLICA_MEMBERS_MAX];

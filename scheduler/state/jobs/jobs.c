@@ -550,7 +550,6 @@ struct job *job_new(struct job_table *t, const struct state_job *s, uint64_t now
     jobs_parts_ref(t, j->function->space, s->output_parts, false);
     j->once = s->once;
     j->has_options = s->options_count > 0;
-    j->large = s->payload_parts.size > 0;
     if (s->lineage_count > 0) {
         job_family_join(t, j, s->lineage);
     }

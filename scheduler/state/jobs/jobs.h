@@ -184,7 +184,6 @@ struct job {
     bool marker;
     bool once;        /* Its spawner waits for it, and then deletes it. */
     bool has_options; /* it is a hold that needs a dedicated instance */
-    bool large;       /* its input has come in parts */
     bool uploads;     /* an attempt may have an upload */
     struct job_function *function;
     struct job_tenant *tenant;
@@ -245,6 +244,7 @@ struct job_table {
     uint64_t file_bytes;                  /* the sum over the namespaces */
     uint32_t cluster_version;             /* the catalog's; frames hold nothing later */
     uint64_t retention_ms;                /* the catalog's setting; 0: it has none */
+    uint64_t retention_began_ms;          /* of a state that was migrated from version 1; or 0 */
     struct job *markers[JOB_MARKERS_MAX]; /* in no order */
     uint32_t markers_count;
     uint8_t secret[JOB_SECRET_BYTES];
@@ -357,8 +357,9 @@ NODISCARD struct status jobs_holds_check(const struct job_table *t, const char *
 /* ---- How long they stay ---- */
 /* The times that follow from the setting retention.payloads. */
 struct retention jobs_retention(const struct job_table *t);
-/* When the state forgets a job that was spawned then, at the latest. Before RETENTION_VERSION jobs
- * may stay longer. */
+/* From when the age of a job counts that was spawned then. */
+uint64_t jobs_retained_since_ms(const struct job_table *t, uint64_t created_ms);
+/* When the state forgets such a job, at the latest. */
 uint64_t jobs_gone_ms(const struct job_table *t, uint64_t created_ms);
 /* Whether the job's times were set under a longer limit than there is: command_expire cuts them. */
 bool jobs_outlives(const struct job_table *t, const struct job *j, uint64_t now_ms);

@@ -5,6 +5,7 @@
 
 #include "common/store/digest.h"
 #include "common/trace_context.h"
+#include "proto/stored_versions.h"
 #include "scheduler/state/jobs/jobs_family.h"
 #include "scheduler/state/jobs/jobs_uploads.h"
 #include "scheduler/state/values/attempt_records.h"
@@ -14,17 +15,11 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Since which version of the cluster SPAWN_KEPT_MS_MAX holds. */
-enum { KEPT_VERSION = 3 };
-/* Since which version a job records its last redrive. */
-enum { REDRIVEN_VERSION = 13 };
-enum { SCHEDULED_TIME_VERSION = 20 };
-
 /* ---- How long they stay ---- */
 
 static bool has_sweep(const struct job_table *t)
 {
-    return t->cluster_version >= RETENTION_VERSION;
+    return t->cluster_version >= VERSION_5;
 }
 
 /* For how long a job's end can be read, at the least. */
@@ -231,37 +226,36 @@ static struct status spawn(struct job_table *t, const struct spawning *w,
     }
     TRY(spawn_check(t, s, spec, msg));
     uint64_t from_ms = s->not_before_ms > time_ms ? s->not_before_ms : time_ms;
-    struct state_job job = {
-        .invocation = s->invocation,
-        .function = s->function,
-        .tenant = s->tenant,
-        .key = s->key,
-        .payload = s->payload,
-        .payload_ref = s->payload_ref,
-        .payload_bytes = s->payload_bytes,
-        .priority = s->priority,
-        .not_before_ms = s->not_before_ms,
-        .deadline_at_ms = s->deadline_at_ms,
-        .ttl_ms = s->ttl_ms,
-        .timeout_ms = s->timeout_ms,
-        .once = s->once,
-        .lineage = s->lineage,
-        .lineage_count = s->lineage_count,
-        .payload_parts = w->parts,
-        .trace = s->trace,
-        .hold = s->hold,
-        .opener = s->opener,
-        .opener_count = s->opener_count,
-        .options = s->options,
-        .options_count = s->options_count,
-        .labels = s->labels,
-        .labels_count = s->labels_count,
-        .index = w->index,
-        .created_ms = time_ms,
-        .patience_ms = s->deadline_at_ms > from_ms ? s->deadline_at_ms - from_ms : 1,
-        .state = INVOCATION_QUEUED,
-        .gone_ms = t->cluster_version < KEPT_VERSION ? 0 : time_ms + SPAWN_KEPT_MS_MAX};
-    if (s->schedule[0] != '\0' && t->cluster_version >= SCHEDULED_TIME_VERSION) {
+    struct state_job job = {.invocation = s->invocation,
+                            .function = s->function,
+                            .tenant = s->tenant,
+                            .key = s->key,
+                            .payload = s->payload,
+                            .payload_ref = s->payload_ref,
+                            .payload_bytes = s->payload_bytes,
+                            .priority = s->priority,
+                            .not_before_ms = s->not_before_ms,
+                            .deadline_at_ms = s->deadline_at_ms,
+                            .ttl_ms = s->ttl_ms,
+                            .timeout_ms = s->timeout_ms,
+                            .once = s->once,
+                            .lineage = s->lineage,
+                            .lineage_count = s->lineage_count,
+                            .payload_parts = w->parts,
+                            .trace = s->trace,
+                            .hold = s->hold,
+                            .opener = s->opener,
+                            .opener_count = s->opener_count,
+                            .options = s->options,
+                            .options_count = s->options_count,
+                            .labels = s->labels,
+                            .labels_count = s->labels_count,
+                            .index = w->index,
+                            .created_ms = time_ms,
+                            .patience_ms =
+                                s->deadline_at_ms > from_ms ? s->deadline_at_ms - from_ms : 1,
+                            .state = INVOCATION_QUEUED};
+    if (s->schedule[0] != '\0' && t->cluster_version >= VERSION_20) {
         job.schedule = s->schedule;
         job.scheduled_ms = s->schedule_at_ms / 1000 * 1000;
     }
@@ -269,8 +263,8 @@ static struct status spawn(struct job_table *t, const struct spawning *w,
         job.gone_ms = jobs_gone_ms(t, time_ms);
         job.deadline_at_ms = earlier(job.deadline_at_ms, job.gone_ms - last_ms(t));
     }
-    /* Without a key nobody reads it. But members of version 2 write it all the same, and the sizes
-     * of jobs must be the same everywhere: JOBS_BYTES_MAX counts them. */
+    /* Without a key nobody reads it. But older logs wrote it all the same, and the sizes of jobs
+     * must be the same everywhere: JOBS_BYTES_MAX counts them. */
     struct job_tag tag;
     if (s->key[0] != '\0' || !t->has_secret) {
         tag = job_tag_make(t, &input);
@@ -408,8 +402,6 @@ static void end(struct change *c, uint64_t time_ms, enum invocation_state state,
 
 /* ---- Attempts ---- */
 
-enum { FAILURE_OUTPUT_VERSION = 20 }; /* of the cluster */
-
 /* backoff * factor^(n-1), at most cap: n is how many have failed. */
 static uint64_t backoff_ms(const struct function_spec *spec, uint32_t n)
 {
@@ -498,7 +490,7 @@ static void failed(struct change *c, uint64_t time_ms, const struct command_fini
             again(c, time_ms, backoff_ms(spec, s->crashes));
         }
     } else if (++s->failures > spec->retries_max || f->final) {
-        if (c->table->cluster_version >= FAILURE_OUTPUT_VERSION) {
+        if (c->table->cluster_version >= VERSION_20) {
             output_put(c, f, bytes_of(NULL, 0));
         }
         end(c, time_ms, INVOCATION_DEAD, f->code, f->message);
@@ -637,7 +629,8 @@ static const char *revision_of(const struct hold_options *o, size_t count)
     return count > 0 && o->revision != NULL ? o->revision : "";
 }
 
-/* A repeated key never shortens a hold, since older clients always send their default timeout. */
+/* A repeated key never shortens a hold, since the library in an older revision always sends its
+ * default timeout. */
 static struct status hold_reopen(struct job_table *t, const struct spawning *w, struct job *j,
                                  struct errmsg *msg)
 {
@@ -713,8 +706,7 @@ struct status jobs_cancel(struct job_table *t, uint64_t time_ms,
     return status_ok();
 }
 
-/* Before RETENTION_VERSION each redrive gave an hour, so that one after the other kept an input for
- * ever. */
+/* Before version 5 each redrive gave an hour, so that repeated ones kept an input for ever. */
 static struct status redrive_until(const struct job_table *t, const struct job *j, uint64_t time_ms,
                                    uint64_t *out, struct errmsg *msg)
 {
@@ -755,7 +747,7 @@ struct status jobs_redrive(struct job_table *t, uint64_t time_ms, const struct c
     s->failures = 0;
     s->not_before_ms = time_ms; /* What limits.queue_age counts from. */
     s->deadline_at_ms = earlier(end_ms, until_ms);
-    s->redriven_ms = t->cluster_version >= REDRIVEN_VERSION ? time_ms : 0;
+    s->redriven_ms = t->cluster_version >= VERSION_19 ? time_ms : 0;
     s->log = bytes_of(NULL, 0);
     s->ended_ms = 0;
     s->expires_ms = 0;

@@ -1,5 +1,6 @@
 /* The limit under which jobs are kept, and the markers among them. */
 #include "common/store/digest.h"
+#include "proto/stored_versions.h"
 #include "scheduler/state/jobs/jobs_internal.h"
 
 #include <string.h>
@@ -9,9 +10,14 @@ struct retention jobs_retention(const struct job_table *t)
     return retention_of(t->retention_ms);
 }
 
+uint64_t jobs_retained_since_ms(const struct job_table *t, uint64_t created_ms)
+{
+    return created_ms > t->retention_began_ms ? created_ms : t->retention_began_ms;
+}
+
 uint64_t jobs_gone_ms(const struct job_table *t, uint64_t created_ms)
 {
-    return created_ms + jobs_retention(t).kept_ms;
+    return jobs_retained_since_ms(t, created_ms) + jobs_retention(t).kept_ms;
 }
 
 uint64_t jobs_count(const struct job_table *t)
@@ -32,7 +38,7 @@ const struct job *jobs_oldest(const struct job_table *t)
 
 bool job_is_marker(const struct job_table *t, const char *function)
 {
-    return t->cluster_version >= RETENTION_VERSION && strcmp(function, JOB_MARKER_NAME) == 0;
+    return t->cluster_version >= VERSION_5 && strcmp(function, JOB_MARKER_NAME) == 0;
 }
 
 void job_marker_add(struct job_table *t, struct job *j, const struct digest *payload)

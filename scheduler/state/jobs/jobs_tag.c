@@ -19,7 +19,7 @@ struct status jobs_secret_take(struct job_table *t, struct bytes secret)
     return status_ok();
 }
 
-/* As states of version 1 and 2 have it. */
+/* As states of version 1 have it. */
 static struct job_tag plain_tag(const struct command_spawn *s)
 {
     const struct bytes parts[] = {s->payload, bytes_of(&s->payload_ref, sizeof s->payload_ref),

@@ -7,6 +7,7 @@
 #include "scheduler/state/catalog_restore.h"
 
 #include "common/dates.h"
+#include "proto/stored_versions.h"
 #include "scheduler/state/access_clock.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/backup_spec.h"
@@ -28,8 +29,6 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { NAMESPACE_TIMES_VERSION = 20 }; /* of the cluster */
-
 static uint64_t later(uint64_t a, uint64_t b)
 {
     return a > b ? a : b;
@@ -42,6 +41,7 @@ static void identity_edit(struct merge *m)
     m->out.index = m->own.index;
     m->out.time_ms = later(m->own.time_ms, m->backup.time_ms);
     m->out.cluster_version = m->own.cluster_version;
+    m->out.retention_began_ms = later(m->own.retention_began_ms, m->backup.retention_began_ms);
     m->out.schedulers_most = m->own.schedulers_most;
     LIST_KEEP(schedulers);
     LIST_KEEP(gateways); /* The backup's gateways become members if they connect. */
@@ -110,7 +110,7 @@ static void namespaces_edit(struct merge *m)
         n->is_private = n->is_private || saved->is_private;
         n->private_ms = later(n->private_ms, saved->private_ms);
         n->gvisor = n->gvisor || saved->gvisor;
-        if (m->kind != RESTORE_DATA && m->own.cluster_version >= NAMESPACE_TIMES_VERSION) {
+        if (m->kind != RESTORE_DATA && m->own.cluster_version >= VERSION_20) {
             n->time_ms = saved->time_ms;
             n->private_ms = saved->is_private ? saved->private_ms : n->private_ms;
         }
@@ -485,6 +485,7 @@ static void replace(struct catalog *c, struct catalog *next, const struct state 
     *next = former;
     c->jobs = jobs;
     c->jobs.retention_ms = former.jobs.retention_ms;
+    c->jobs.retention_began_ms = former.jobs.retention_began_ms;
     c->jobs.late += backup->jobs_late;
     for (size_t i = 0; i < backup->schedules_count; i++) {
         const struct state_schedule *k = &backup->schedules[i];
@@ -505,7 +506,7 @@ struct status catalog_restore(struct catalog *c, const struct state *backup,
                       .kind = kind,
                       .actor = kind == RESTORE_SAME_CA ? access_actor(cmd) : "",
                       .with_access =
-                          kind == RESTORE_SAME_CA && backup->cluster_version >= ACCESS_VERSION,
+                          kind == RESTORE_SAME_CA && backup->cluster_version >= VERSION_5,
                       .backup = *backup,
                       .out = *backup,
                       .cluster = c,

@@ -1,4 +1,5 @@
 /* Which certificates, users and rights a restore brings back, keeps and ends. */
+#include "proto/stored_versions.h"
 #include "scheduler/state/access_callers.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/access_invitations.h"
@@ -13,7 +14,6 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { INTRUDERS_VERSION = 12 };          /* Older logs replay without intruders_revoke. */
 enum { POOL_FAMILIES_SKIPPED = 1 << 20 }; /* and one more for each millisecond since the backup */
 
 static struct catalog_revoked *revocation_find(const struct catalog *c, const char *what)
@@ -503,12 +503,9 @@ static void warning_add(struct errmsg *msg, const char *verb, unsigned count, co
 static void warning_write(const struct merge *m, struct errmsg *msg)
 {
     const unsigned count = rights_ended(m);
-    const bool old_client =
-        m->kind == RESTORE_DATA && catalog_cluster_version(m->cluster) >= RESTORE_KINDS_VERSION;
-    const char *other = m->reissued  ? "the backup would have refused your certificate, which is "
-                                       "now the only valid certificate of your user name"
-                        : old_client ? "this skep is too old to restore revocations and access"
-                                     : "";
+    const char *other = m->reissued ? "the backup would have refused your certificate, which is "
+                                      "now the only valid certificate of your user name"
+                                    : "";
     if (count == 0) {
         (void)status_fail(msg, STATUS_OK, "%s", other);
     } else {
@@ -533,8 +530,8 @@ struct status restore_access_add(struct merge *m, struct errmsg *msg)
         TRY(actor_keep(m, msg));
         actor_bindings_add(m);
         revoked_tokens_end(m);
-        TRY(catalog_cluster_version(m->cluster) >= INTRUDERS_VERSION ? intruders_revoke(m, msg)
-                                                                     : status_ok());
+        TRY(catalog_cluster_version(m->cluster) >= VERSION_19 ? intruders_revoke(m, msg)
+                                                              : status_ok());
     }
     if (m->kind != RESTORE_DATA) {
         private_rights_end(m);

@@ -11,7 +11,6 @@
 
 /* The limits decide what a replica stores, so they change only with the cluster version. */
 enum {
-    ATTEMPT_RECORDS_VERSION = 10,
     ATTEMPT_RECORDS_MAX = 10,
     ATTEMPT_MESSAGE_BYTES_MAX = 255,
     /* Records grow after a spawn was admitted, and a whole backlog may fail again and again. So an

@@ -1,6 +1,7 @@
 #include "scheduler/state/values/keys.h"
 
 #include "common/mem.h"
+#include "proto/stored_versions.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -49,11 +50,11 @@ struct status keys_room(const struct key_table *t, uint32_t cluster_version, uin
     if (t->count < KEYS_MAX) {
         return status_ok();
     }
-    if (cluster_version < KEYS_DROPPED_VERSION) {
+    if (cluster_version < VERSION_5) {
         return status_fail(msg, STATUS_LIMIT,
                            "there are %d data keys, which is the limit; dropping old keys needs "
                            "cluster version %d: see skep cluster status",
-                           KEYS_MAX, KEYS_DROPPED_VERSION);
+                           KEYS_MAX, VERSION_5);
     }
     uint64_t free_ms = t->items[2].time_ms + KEYS_USED_MS_MAX;
     if (free_ms <= time_ms) {

@@ -21,7 +21,6 @@ enum {
     /* What a data key sealed last is gone so long after the next key was made: payloads and results
        live 7 days. Schedulers keep keys longer than the state does (common/seal/keyring.h). */
     KEYS_USED_MS_MAX = 8 * 24 * 3600 * 1000,
-    KEYS_DROPPED_VERSION = 3, /* of the cluster, from which on keys make room */
 };
 
 struct data_key {

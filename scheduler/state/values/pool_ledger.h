@@ -8,7 +8,6 @@
 #include "common/ids.h"
 
 enum {
-    POOL_LEDGER_VERSION = 21,    /* of the cluster */
     POOL_LEDGER_NAMED_MAX = 128, /* of one month; further pools share the unnamed record */
 };
 

@@ -124,9 +124,6 @@ static void fields_write(struct json_out *o, const struct shape_row *s, bool req
     for (const struct manifest_key *k = manifest_keys; s->manifest_keys && k->path != NULL; k++) {
         if (!required || (k->shown_if == NULL && (k->flags & KEY_FIELD_OPTIONAL) == 0)) {
             words_write(o, k->number_field, required ? NULL : schemas[SHAPE_IS_NUMBER]);
-        }
-        if (!required ||
-            (k->shown_if == NULL && (k->flags & (KEY_FIELD_OPTIONAL | KEY_TEXT_OPTIONAL)) == 0)) {
             const size_t type = k->kind == MANIFEST_SWITCH ? SHAPE_IS_BOOL : SHAPE_IS_TEXT;
             words_write(o, k->text_field, required ? NULL : schemas[type]);
         }

@@ -103,7 +103,7 @@ static void line_event_add(struct exchange *x, const struct log_place *s, const 
     t->lines_left -= t->lines_left > 0;
 }
 
-/* Old agents do not select by time, and no agent drops all lines that a search does not want. */
+/* Agents select only roughly, by time and by search, so unwanted lines can arrive. */
 static bool is_wanted(const struct exchange *x, const struct log_place *s)
 {
     const struct tail *t = x->part;

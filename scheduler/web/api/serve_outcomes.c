@@ -18,7 +18,7 @@ static struct verdict outcome_verdict(const struct exchange *x, const struct mes
 {
     struct verdict v = verdict_of(m, MESSAGE_OUTCOME);
     if (v.code == STATUS_OK && payload_is_large(m->outcome.output_bytes)) {
-        /* An older client would take the outcome's null for an empty output. */
+        /* A client without Skep-Parts would take the outcome's null for an empty output. */
         if ((x->params.given & PARAM_BIT(TAKES_PARTS)) == 0) {
             v.code = STATUS_UNSUPPORTED;
             v.text =

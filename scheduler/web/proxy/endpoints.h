@@ -75,7 +75,7 @@ bool endpoints_serves_host(const struct endpoints *e, const char *host);
 const struct http_certificate *endpoints_certificate(const struct endpoints *e, const char *name);
 /* Whether the name may belong to a domain or a certificate that has not arrived yet. */
 bool endpoints_certificate_is_pending(const struct endpoints *e, const char *name);
-/* False while the routes that the leader has are still to come. */
+/* False while the routes that a connected leader has are still to come. */
 bool endpoints_are_ready(const struct endpoints *e);
 
 #endif

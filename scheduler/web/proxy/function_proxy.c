@@ -199,7 +199,7 @@ static void call_fail(struct proxied *p, const struct message *m, struct verdict
                      ? "no function that you may call serves this host and path"
                      : "no function that this token may call serves this host and path";
     }
-    if (function_upload_is_refused(&p->upload, p->front->upstream, &v)) {
+    if (function_upload_is_refused(&p->upload, &v)) {
         fail(p, (struct problem){.verdict = v, .status = 413}, v.text);
         return;
     }
@@ -514,8 +514,7 @@ static void call_start(struct proxied *p)
     unsigned status = 0;
     payload->size = 0;
     p->report.received_bytes = r->body.size;
-    struct status s =
-        function_upload_prepare(&p->upload, r, &p->target.headers, &p->upstream_request, payload);
+    struct status s = function_upload_prepare(&p->upload, r, &p->target.headers, payload);
     p->report.received_bytes = r->upload ? 0 : p->report.received_bytes;
     if (status_is_ok(s) && payload->size > PAYLOAD_BYTES_MAX) {
         status = 413;
@@ -692,7 +691,7 @@ void function_proxy_serve(struct front *f, struct http_request *r,
     r->data = p;
     r->handler = &handler;
     r->body_bytes_max = target->link != NULL ? SANDBOX_BODY_BYTES_MAX : PAYLOAD_BYTES_MAX;
-    function_upload_allow(r, f->upstream, p->target.idle_ms);
+    function_upload_allow(r, p->target.idle_ms);
     r->body_holder = function_body_holder(target->function, target->anonymous);
     if (!load_add(p)) {
         refuse(p, STATUS_LIMIT, 0,

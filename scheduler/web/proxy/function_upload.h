@@ -16,15 +16,15 @@ struct function_upload {
     bool ended;    /* so is ITEM_KIND_END */
 };
 
-/* Lets the request become an upload if its body turns out to be large, and the leader takes
- * uploads. idle_ms: how long the client may send nothing. */
-void function_upload_allow(struct http_request *r, const struct upstream *u, uint64_t idle_ms);
+/* Lets the request become an upload if its body turns out to be large. idle_ms: how long the
+ * client may send nothing. */
+void function_upload_allow(struct http_request *r, uint64_t idle_ms);
 
 /* Writes the call's payload into the empty buffer: the whole request if it fits, whose body is then
- * dropped, and otherwise the head of an upload. Sets the limits of `call` to match. NOMEM. */
+ * dropped, and otherwise the head of an upload. NOMEM. */
 NODISCARD struct status function_upload_prepare(struct function_upload *u, struct http_request *r,
                                                 const struct function_header_rules *rules,
-                                                struct upstream_request *call, struct buffer *out);
+                                                struct buffer *out);
 
 /* Sends what has arrived and the credit allows, and returns the number of bytes. r: NULL once the
  * request has ended. */
@@ -37,9 +37,8 @@ static inline bool function_upload_is_cut(const struct function_upload *u)
     return u->asked && !u->complete;
 }
 
-/* Whether the call has failed because a part of the cluster is too old for uploads. The verdict
+/* Whether the call has failed because the function's runner takes no uploads. The verdict
  * then becomes that of a request which is too large. */
-bool function_upload_is_refused(const struct function_upload *u, const struct upstream *upstream,
-                                struct verdict *v);
+bool function_upload_is_refused(const struct function_upload *u, struct verdict *v);
 
 #endif

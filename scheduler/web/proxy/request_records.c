@@ -165,7 +165,7 @@ void request_records_send(struct request_records *r, struct upstream *u)
                                .count = c->count,
                                .us = c->us};
     }
-    r->report = (struct upstream_request){.version_min = WEB_VERSION, .answered = on_reported};
+    r->report = (struct upstream_request){.answered = on_reported};
     if (status_is_ok(upstream_request_start(u, &r->report, &m, NULL))) {
         counts_clear(r);
     }

@@ -138,8 +138,7 @@ static void page_ask(struct route_follower *f, struct followed_list *l, const ch
                                                .after = after,
                                                .gateway = f->gateway}};
     l->pass_index = after[0] != '\0' ? l->pass_index : 0;
-    l->request =
-        (struct upstream_request){.version_min = WEB_VERSION, .answered = on_page, .data = f};
+    l->request = (struct upstream_request){.answered = on_page, .data = f};
     (void)upstream_request_start(f->upstream, &l->request, &m, NULL).code;
 }
 

@@ -35,7 +35,7 @@ struct route_follower {
     char functions_domain[WEB_HOST_BYTES_MAX + 1]; /* the cluster's setting; may be empty */
     char sandboxes_domain[WEB_HOST_BYTES_MAX + 1]; /* likewise */
     char login_url[SSO_TEXT_BYTES]; /* the dashboard's address; empty: browsers cannot log in */
-    char gateways[GATEWAY_HEADER_BYTES]; /* empty: the leader is older */
+    char gateways[GATEWAY_HEADER_BYTES]; /* empty until the routes have arrived */
 };
 
 /* Starts the requests that are not under way: at first, and once a second after a failure. */

@@ -53,7 +53,8 @@ void signed_certificates_close(struct signed_certificates *s);
 /* NULL: no certificate covers the host. */
 const struct http_certificate *signed_certificates_find(const struct signed_certificates *s,
                                                         const char *host);
-/* Whether the first request for the host's domain is still to be answered. */
+/* Whether the first request for the host's domain is still to be answered, and the leader is
+ * connected. */
 bool signed_certificates_await(const struct signed_certificates *s, const char *host);
 /* Whether the main certificate exists, and is valid now. */
 bool signed_certificates_have_main(const struct signed_certificates *s);

@@ -91,7 +91,7 @@ void tunnel_lookup_start(struct front *f, struct http_request *r, const struct s
     r->handler = &handler;
     r->body_bytes_max = SANDBOX_BODY_BYTES_MAX;
     r->body_holder = hash_fnv1a(HASH_FNV1A, &t->hold, sizeof t->hold);
-    function_upload_allow(r, f->upstream, UPLOAD_IDLE_MS);
+    function_upload_allow(r, UPLOAD_IDLE_MS);
 
     char label[SANDBOX_TUNNEL_BYTES];
     struct errmsg msg;

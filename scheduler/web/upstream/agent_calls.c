@@ -133,8 +133,7 @@ static void call_start(struct agent_calls *all, uint64_t request, const struct c
     c->request = request;
     c->all = all;
     memcpy(c->caller.text, caller.function, strlen(caller.function));
-    c->upstream_request = (struct upstream_request){
-        .version_min = NESTED_ROUTED_VERSION, .answered = on_answer, .data = c};
+    c->upstream_request = (struct upstream_request){.answered = on_answer, .data = c};
     HASH_ADD(hh, all->open, request, sizeof c->request, c);
     const struct status s = upstream_request_start(all->upstream, &c->upstream_request, &m, &msg);
     if (!status_is_ok(s)) {

@@ -116,8 +116,8 @@ const char *upstream_obstacle(const struct upstream *u);
 /* From now on, asks each scheduler every second whether it leads, and more often while none
  * does. */
 void upstream_watch_leader(struct upstream *u);
-/* Has a leader answered in the last UPSTREAM_PATIENCE_MS? A connected scheduler that cannot be
- * asked, for its version or without upstream_watch_leader, counts as a leader. */
+/* Has a leader answered in the last UPSTREAM_PATIENCE_MS? Without upstream_watch_leader, any
+ * connected scheduler counts as a leader. */
 bool upstream_has_leader(const struct upstream *u);
 
 /* A scheduler as those checks show it. The texts are borrowed until the loop goes on. */
@@ -132,6 +132,12 @@ size_t upstream_views(const struct upstream *u, struct upstream_view out[UPSTREA
 
 /* The highest version that the leader speaks, as far as it is known; 0: none is connected. */
 uint32_t upstream_leader_speaks(const struct upstream *u);
+
+/* Whether the scheduler that is taken for the leader has said hello. */
+static inline bool upstream_leader_is_connected(const struct upstream *u)
+{
+    return upstream_leader_speaks(u) != 0;
+}
 
 /* The message is copied. LIMIT (open_requests.h), INVALID (larger than a frame), NOMEM. Nothing is
  * answered then. */

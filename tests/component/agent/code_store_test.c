@@ -356,20 +356,20 @@ static void intact_code_is_verified_without_a_scheduler(void **state)
     assert_int_equal(t->count, 0);
 }
 
-static void code_from_an_older_agent_gets_write_permission(void **state)
+static void read_only_code_is_unpacked_again(void **state)
 {
     struct coding *t = *state;
     const struct digest revision = revision_n(0);
-    struct stat before, after;
+    struct stat after;
     get(t, 0);
-    assert_int_equal(stat(code_path(t, "main"), &before), 0);
     assert_int_equal(chmod(code_path(t, "main"), 0444), 0);
     assert_int_equal(chmod(code_path(t, ""), 0555), 0);
     code_store_doubt(t->code, &revision, UINT64_MAX);
     get(t, 0);
     assert_int_equal(stat(code_path(t, "main"), &after), 0);
     assert_int_equal(after.st_mode & 0777, 0644);
-    assert_int_equal(after.st_ino, before.st_ino);
+    assert_int_equal(stat(code_path(t, ""), &after), 0);
+    assert_int_equal(after.st_mode & 0777, 0755);
 }
 
 static void doubted_code_is_verified_once_even_without_its_chunks(void **state)
@@ -400,8 +400,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(code_is_wanted_while_it_is_removed, setup, teardown),
         cmocka_unit_test_setup_teardown(half_removed_code_does_not_count, setup, teardown),
         cmocka_unit_test_setup_teardown(two_fetches_share_a_store_for_one, setup, teardown),
-        cmocka_unit_test_setup_teardown(code_from_an_older_agent_gets_write_permission, setup,
-                                        teardown),
+        cmocka_unit_test_setup_teardown(read_only_code_is_unpacked_again, setup, teardown),
         cmocka_unit_test_setup_teardown(intact_code_is_verified_without_a_scheduler, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(lost_code_is_fetched_again, setup, teardown),

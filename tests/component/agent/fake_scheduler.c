@@ -9,6 +9,8 @@
 #include "common/net/tls.h"
 #include "common/pki/pki.h"
 #include "proto/codec.h"
+#include "proto/log_cursor.h"
+#include "proto/version.h"
 #include "tests/component/agent/fake_scheduler.h"
 
 #include <dirent.h>
@@ -192,6 +194,37 @@ static void take_beat(struct fake *f, struct link *l, const struct message *m)
     send_to(l, &(struct message){.type = MESSAGE_REPLY, .request = m->request});
 }
 
+enum { FAKE_LOGS_REQUEST = 9 };
+
+/* Reads what the agent has listed, one chunk at a time, as a leader does. */
+static void take_log(struct fake *f, struct link *l, const struct log_data *d)
+{
+    struct log_extent *rest = &f->log_rest;
+    if (!d->listed) {
+        MUST(buffer_append(&f->log, d->data.data, d->data.size));
+        rest->start = d->offset + d->data.size;
+        f->log_reading = false;
+    } else if (d->extents_count > 0) {
+        rest->instance = d->extents[0].instance;
+        rest->end = d->extents[0].end;
+        rest->ended = d->extents[0].ended;
+    }
+    f->log_code = (enum status_code)d->code;
+    if (f->log_reading) {
+        return;
+    }
+    f->log_reading = d->code == STATUS_OK && rest->start < rest->end;
+    f->log_ended = !f->log_reading && (d->code != STATUS_OK || rest->ended || !f->log_follows);
+    if (f->log_reading) {
+        send_to(l, &(struct message){.type = MESSAGE_LOGS,
+                                     .request = FAKE_LOGS_REQUEST,
+                                     .logs = {.selector = "",
+                                              .instance = rest->instance,
+                                              .offset = rest->start,
+                                              .max_bytes = LOG_CHUNK_BYTES_MAX}});
+    }
+}
+
 static void take(struct fake *f, struct link *l, const struct message *m)
 {
     switch (m->type) {
@@ -220,9 +253,7 @@ static void take(struct fake *f, struct link *l, const struct message *m)
         give_chunk(f, l, m);
         break;
     case MESSAGE_LOG_DATA:
-        MUST(buffer_append(&f->log, m->log_data.data.data, m->log_data.data.size));
-        f->log_ended = m->log_data.end;
-        f->log_code = (enum status_code)m->log_data.code;
+        take_log(f, l, &m->log_data);
         break;
     case MESSAGE_METRICS_TEXT:
         MUST(buffer_append(&f->metrics, m->metrics_text.text.data, m->metrics_text.text.size));
@@ -246,7 +277,9 @@ static void on_open(void *data, struct link *l)
 {
     (void)data;
     send_to(l, &(struct message){.type = MESSAGE_HELLO,
-                                 .hello = {.version_min = 1, .version_max = 1, .build = "fake"}});
+                                 .hello = {.version_min = version_own.min,
+                                           .version_max = version_own.max,
+                                           .build = "fake"}});
 }
 
 static void on_message(void *data, struct link *l, struct bytes payload)
@@ -491,6 +524,20 @@ uint32_t fake_state(const struct fake *f, unsigned n)
 {
     const struct fake_instance *i = fake_instance(f, n);
     return i == NULL ? 0 : i->state;
+}
+
+void fake_logs(struct fake *f, unsigned n, bool follow)
+{
+    f->log.size = 0;
+    f->log_rest = (struct log_extent){0};
+    f->log_follows = follow;
+    f->log_reading = f->log_ended = false;
+    fake_send(f, &(struct message){.type = MESSAGE_LOGS,
+                                   .request = FAKE_LOGS_REQUEST,
+                                   .logs = {.selector = "",
+                                            .instance = fake_instance_id(n),
+                                            .list = true,
+                                            .follow = follow}});
 }
 
 void fake_ready(struct fake *f, unsigned n, uint32_t concurrency)

@@ -63,7 +63,8 @@ struct fake {
     bool chunks_lost; /* the answer to chunk_get is NOT_FOUND */
     size_t chunks_given;
     struct buffer log;
-    bool log_ended;
+    struct log_extent log_rest; /* what is listed, and still to be read */
+    bool log_follows, log_reading, log_ended;
     enum status_code log_code;
     struct buffer metrics;
     unsigned renewals, joins;
@@ -96,6 +97,8 @@ void fake_stop(struct fake *f, unsigned n, bool kill);
 void fake_invoke(struct fake *f, unsigned invocation, unsigned instance, const char *input,
                  uint32_t timeout_ms);
 void fake_send(struct fake *f, const struct message *m);
+/* Begins to read the log of instance n into f->log. */
+void fake_logs(struct fake *f, unsigned n, bool follow);
 /* Starts instance n and waits until it is READY. */
 void fake_ready(struct fake *f, unsigned n, uint32_t concurrency);
 

@@ -248,10 +248,7 @@ static void logs_are_served_and_followed(void **state)
     fake_ready(f, 1, 1);
     fake_invoke(f, 1, 1, "print one", 10000);
     FAKE_UNTIL(f, fake_result(f, 1) != NULL);
-    fake_send(f, &(struct message){
-                     .type = MESSAGE_LOGS,
-                     .request = 9,
-                     .logs = {.selector = "", .instance = fake_instance_id(1), .follow = true}});
+    fake_logs(f, 1, true);
     FAKE_UNTIL(f, f->log.size > 0 && memmem(f->log.data, f->log.size, "print one", 9) != NULL);
     fake_invoke(f, 2, 1, "print two", 10000);
     FAKE_UNTIL(f, memmem(f->log.data, f->log.size, "print two", 9) != NULL);
@@ -269,9 +266,7 @@ static void logs_of_an_ended_instance_are_kept(void **state)
     FAKE_UNTIL(f, fake_result(f, 1) != NULL);
     fake_stop(f, 1, false);
     FAKE_UNTIL(f, fake_state(f, 1) == INSTANCE_ENDED);
-    fake_send(f, &(struct message){.type = MESSAGE_LOGS,
-                                   .request = 9,
-                                   .logs = {.selector = "", .instance = fake_instance_id(1)}});
+    fake_logs(f, 1, false);
     FAKE_UNTIL(f, f->log_ended);
     assert_non_null(memmem(f->log.data, f->log.size, "print one", 9));
 }
@@ -286,11 +281,7 @@ static void secret_send(struct fake *f)
 
 static void logs_ask(struct fake *f)
 {
-    f->log.size = 0;
-    f->log_ended = false;
-    fake_send(f, &(struct message){.type = MESSAGE_LOGS,
-                                   .request = 9,
-                                   .logs = {.selector = "", .instance = fake_instance_id(1)}});
+    fake_logs(f, 1, false);
     FAKE_UNTIL(f, f->log_ended);
 }
 

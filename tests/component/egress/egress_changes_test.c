@@ -306,10 +306,6 @@ static void the_next_agent_goes_on_with_what_is_there(void **state)
     egress_host_end(host); /* it has an instance: nothing happens */
     egress_host_close(host);
     OK(nft_apply("flush ruleset", msg));
-    char note[sizeof folder + 32]; /* as an agent of before left it */
-    (void)snprintf(note, sizeof note, "%s/netns/ip_forward", folder);
-    (void)close(open(note, O_CREAT | O_WRONLY | O_CLOEXEC, 0600));
-    setting(FORWARD, "1");
     host_open();
     OK(egress_host_adopt(host, msg));
     assert_int_equal(setting_of(FORWARD), '0');

@@ -1,6 +1,7 @@
 skep_library(server_fixture SOURCES server_fixture.c LINK scheduler_server net_fixture PkgConfig::cmocka)
 skep_test(waiting_scheduler_test SOURCES waiting_scheduler_test.c LINK server_fixture)
 skep_test(founding_test SOURCES founding_test.c LINK server_fixture)
+target_link_options(founding_test PRIVATE LINKER:--wrap=replica_propose_reserved,--wrap=replica_transfer,--wrap=versions_voter_below)
 skep_test(authority_test SOURCES authority_test.c LINK server_fixture)
 skep_test(memory_test SOURCES memory_test.c LINK server_fixture)
 skep_test(forwards_test SOURCES forwards_test.c LINK server_fixture)

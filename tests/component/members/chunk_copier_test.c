@@ -103,12 +103,10 @@ static void store_open(uint64_t chunks_max)
 static int setup(void **state)
 {
     (void)state;
-    f = (struct fixture){.absent = NONE,
-                         .damaged = NONE,
-                         .leader = {.handle = 1,
-                                    .hello = true,
-                                    .speaks.max = LANES_VERSION,
-                                    .who = {.role = ROLE_SCHEDULER, .name = {"s1"}}}};
+    f = (struct fixture){
+        .absent = NONE,
+        .damaged = NONE,
+        .leader = {.handle = 1, .hello = true, .who = {.role = ROLE_SCHEDULER, .name = {"s1"}}}};
     for (size_t n = 0; n < COUNT; n++) {
         const struct bytes chunk = bytes_of(f.chunks[n], BYTES);
         (void)snprintf(f.chunks[n], BYTES, "%zu", n);
@@ -226,13 +224,6 @@ static void messages_take_over_after_a_refused_lane(void **state)
     assert_false(take(REQUEST));
 }
 
-static void an_older_scheduler_is_not_dialled(void **state)
-{
-    (void)state;
-    f.leader.speaks.max = LANES_VERSION - 1;
-    assert_false(take(REQUEST));
-}
-
 static void a_copy_from_a_silent_leader_ends_with_the_session(void **state)
 {
     (void)state;
@@ -271,7 +262,6 @@ int main(void)
         TEST(absent_and_damaged_chunks_stay_missing),
         TEST(a_full_store_gives_its_reason),
         TEST(messages_take_over_after_a_refused_lane),
-        TEST(an_older_scheduler_is_not_dialled),
         TEST(a_copy_from_a_silent_leader_ends_with_the_session),
         TEST(waiting_chunks_are_bounded),
     };

@@ -2,6 +2,8 @@
 #include "common/dates.h"
 #include "common/log.h"
 #include "common/seal/wrap.h"
+#include "proto/version.h"
+#include "scheduler/server/base/server_internal.h"
 #include "tests/component/members/server_fixture.h"
 
 #include <setjmp.h>
@@ -33,6 +35,37 @@ int statvfs(const char *path, struct statvfs *out)
     *out = (struct statvfs){.f_frsize = 1, .f_bavail = free_bytes, .f_blocks = ROOM};
     return 0;
 }
+
+static unsigned refusals_left, transfers;
+static uint64_t voter_behind;
+
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+typeof(replica_propose_reserved) __real_replica_propose_reserved, __wrap_replica_propose_reserved;
+typeof(replica_transfer) __wrap_replica_transfer;
+typeof(versions_voter_below) __wrap_versions_voter_below;
+
+struct status __wrap_replica_propose_reserved(struct replica *r, uint64_t ticket,
+                                              struct bytes command)
+{
+    if (refusals_left == 0) {
+        return __real_replica_propose_reserved(r, ticket, command);
+    }
+    refusals_left--;
+    return status_of(STATUS_LIMIT);
+}
+
+void __wrap_replica_transfer(struct replica *, uint64_t id, replica_change_cb cb, void *data)
+{
+    assert_int_equal(id, voter_behind);
+    transfers++;
+    cb(data, status_of(STATUS_TIMEOUT), "it did not take over");
+}
+
+uint64_t __wrap_versions_voter_below(struct server *, uint32_t)
+{
+    return voter_behind;
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
 /* The folder is there, and nothing of it is used. */
 static void prepare(struct server_fixture *f)
@@ -129,6 +162,40 @@ static void the_version_comes_before_the_first_data_key(void **state)
     assert_true(logged("command=cluster_version") < logged("command=key_put"));
 }
 
+static void the_core_leads_only_after_the_migration(void **state)
+{
+    (void)state;
+    open_founder(FOUNDER, prepare);
+    RUN_UNTIL(&fixture.net, core_cluster_version(fixture.server->core) == VERSION_LATEST);
+    close_founder();
+    assert_true(logged("command=cluster_version") < logged("leader=true"));
+}
+
+static void a_refused_migration_is_proposed_again(void **state)
+{
+    (void)state;
+    refusals_left = 2;
+    open_founder(FOUNDER_WITH_KEY, prepare);
+    (void)setting_wait("backup.since");
+    close_founder();
+    assert_int_equal(refusals_left, 0);
+    assert_true(logged("cannot migrate the state") < logged("command=cluster_version"));
+    assert_true(logged("command=cluster_version") < logged("leader=true"));
+}
+
+static void a_voter_that_cannot_read_the_migration_is_offered_the_leadership(void **state)
+{
+    (void)state;
+    voter_behind = member_id_of("s1");
+    open_founder(FOUNDER, prepare);
+    RUN_UNTIL(&fixture.net, transfers >= 2);
+    assert_false(core_is_leader(fixture.server->core));
+    assert_int_equal(core_catalog(fixture.server->core)->index, 0);
+    voter_behind = 0;
+    (void)setting_wait("backup.since");
+    close_founder();
+}
+
 /* Names of backups tell whole seconds: one of the same second is older, too. */
 static void backups_of_a_cluster_before_are_older_than_the_founding(void **state)
 {
@@ -192,6 +259,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_version_comes_before_the_first_data_key),
+        cmocka_unit_test(the_core_leads_only_after_the_migration),
+        cmocka_unit_test(a_refused_migration_is_proposed_again),
+        cmocka_unit_test(a_voter_that_cannot_read_the_migration_is_offered_the_leadership),
         cmocka_unit_test(backups_of_a_cluster_before_are_older_than_the_founding),
         cmocka_unit_test(the_founding_is_recorded_once_the_disk_has_room),
         cmocka_unit_test(one_with_the_authority_s_key_starts_with_an_old_certificate),

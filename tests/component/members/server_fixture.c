@@ -1,6 +1,7 @@
 #include "tests/component/members/server_fixture.h"
 
 #include "common/store/chunks.h"
+#include "proto/cluster_id.h"
 #include "proto/version.h"
 
 #include <setjmp.h>
@@ -122,6 +123,18 @@ static bool is_member_report(struct bytes message)
     return report;
 }
 
+void server_fixture_hello(struct end *e, uint32_t version_max, const char *address)
+{
+    struct cluster_id cluster = {.id = {0, 1}, .kind = CLUSTER_ID_PROPOSED};
+    server_fixture_send(e, &(struct message){.type = MESSAGE_HELLO,
+                                             .hello = {.version_min = version_own.min,
+                                                       .version_max = version_max,
+                                                       .build = "test",
+                                                       .address = address,
+                                                       .cluster = &cluster,
+                                                       .cluster_count = 1}});
+}
+
 void server_fixture_connect(struct server_fixture *f, struct end *e, const char *address)
 {
     char to[32];
@@ -131,11 +144,7 @@ void server_fixture_connect(struct server_fixture *f, struct end *e, const char 
     assert_true(status_is_ok(link_hub_dial(e->hub, to, &expect, 1, NULL)));
     struct message m;
     RUN_UNTIL(&f->net, server_fixture_last(f, e, MESSAGE_HELLO, &m) != NULL);
-    server_fixture_send(e, &(struct message){.type = MESSAGE_HELLO,
-                                             .hello = {.version_min = version_own.min,
-                                                       .version_max = version_own.max,
-                                                       .build = "test",
-                                                       .address = address}});
+    server_fixture_hello(e, version_own.max, address);
 }
 
 void server_fixture_ask(struct server_fixture *f, struct message *m, enum message_type type,

@@ -31,6 +31,8 @@ int server_fixture_close(struct server_fixture *f);
 
 /* Connects e to the scheduler, and says hello; address: where e says that it is reached. */
 void server_fixture_connect(struct server_fixture *f, struct end *e, const char *address);
+/* Says the hello of a build that speaks up to this version. A scheduler's has no log yet. */
+void server_fixture_hello(struct end *e, uint32_t version_max, const char *address);
 void server_fixture_send(struct end *e, const struct message *m);
 /* The last message that e got, when it is of that type; NULL otherwise. */
 const struct message *server_fixture_last(struct server_fixture *f, const struct end *e,

@@ -130,16 +130,6 @@ static void one_that_does_not_say_where_it_is_cannot_be_heard(void **state)
     assert_int_equal(metric(f, "skep_raft_dropped_total"), 1);
 }
 
-static void say_hello(struct end *e, uint32_t version_max)
-{
-    const struct message m = {.type = MESSAGE_HELLO,
-                              .hello = {.version_min = 1,
-                                        .version_max = version_max,
-                                        .build = "test",
-                                        .address = "127.0.0.1:1"}};
-    server_fixture_send(e, &m);
-}
-
 /* Another scheduler connects, says its hello, and goes once s2 has answered the question behind
  * it. */
 static void stranger_comes(struct server_fixture *f, unsigned number)
@@ -163,13 +153,50 @@ static void a_member_is_remembered_whoever_comes_after_it(void **state)
     struct server_fixture *f = *state;
     server_fixture_connect(f, &f->net.server, f->net.address);
     const uint32_t next = version_own.max + 1;
-    say_hello(&f->net.server, next);
+    server_fixture_hello(&f->net.server, next, "127.0.0.1:1");
     RUN_UNTIL(&f->net, core_stats(f->server->core).cluster_version_possible == next);
     for (unsigned i = 0; i < STRANGERS; i++) {
         stranger_comes(f, i);
     }
     versions_tell(f->server); /* as the next maintenance does */
     assert_int_equal(metric(f, "skep_cluster_version_possible"), next);
+}
+
+static void a_voter_that_reads_less_is_found(void **state)
+{
+    struct server_fixture *f = *state;
+    server_fixture_connect(f, &f->net.server, f->net.address);
+    server_fixture_hello(&f->net.server, VERSION_OLDEST, f->net.address);
+    RUN_UNTIL(&f->net, versions_voter_below(f->server, VERSION_LATEST) == member_id_of("s1"));
+    assert_int_equal(versions_voter_below(f->server, VERSION_OLDEST), 0);
+}
+
+static void a_refused_version_does_not_keep_a_founder_waiting(void **state)
+{
+    struct server_fixture *f = *state;
+    struct cluster_id log = {.id = {0, 2}, .kind = CLUSTER_ID_BOOTSTRAPPED};
+    struct message m = {.type = MESSAGE_HELLO,
+                        .hello = {.version_min = 1,
+                                  .version_max = VERSION_OLDEST - 1,
+                                  .cluster = &log,
+                                  .cluster_count = 1}};
+    server_fixture_connect(f, &f->net.server, f->net.address);
+    server_fixture_send(&f->net.server, &m);
+    RUN_UNTIL(&f->net, last(f, MESSAGE_REPLY, &m) != NULL);
+    assert_non_null(strstr(m.reply.message, "upgrade scheduler s1 first"));
+    assert_int_equal(f->server->origin.record.cluster.kind, CLUSTER_ID_PROPOSED);
+}
+
+static void a_scheduler_that_names_no_cluster_is_foreign(void **state)
+{
+    struct server_fixture *f = *state;
+    const struct message m = {
+        .type = MESSAGE_HELLO,
+        .hello = {.version_min = VERSION_OLDEST, .version_max = VERSION_LATEST}};
+    server_fixture_connect(f, &f->net.server, f->net.address);
+    server_fixture_send(&f->net.server, &m);
+    RUN_UNTIL(&f->net, f->server->foreign != NULL);
+    assert_int_equal(f->server->origin.record.cluster.kind, CLUSTER_ID_PROPOSED);
 }
 
 int main(void)
@@ -182,6 +209,11 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(a_member_is_remembered_whoever_comes_after_it,
                                         setup_founder, teardown),
+        cmocka_unit_test_setup_teardown(a_voter_that_reads_less_is_found, setup_founder, teardown),
+        cmocka_unit_test_setup_teardown(a_refused_version_does_not_keep_a_founder_waiting,
+                                        setup_founder, teardown),
+        cmocka_unit_test_setup_teardown(a_scheduler_that_names_no_cluster_is_foreign, setup_founder,
+                                        teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

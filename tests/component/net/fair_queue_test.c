@@ -98,7 +98,6 @@ static int setup(void **state)
     links[0] = links[1] = (struct link){.queued = BACKED_UP};
     pool = (struct fair_queue_pool){.bytes_max = BOUND};
     fair_queue_init(&queue, &pool, links);
-    queue.takes_pieces = true;
     queue.on_writable = on_writable;
     return 0;
 }
@@ -217,15 +216,6 @@ static void large_messages_leave_in_pieces_one_at_a_time(void **state)
     put_all(lane("b/f", 1, 3), "C", LARGE);
     put_all(lane("a/f", 1, 4), "mn", TURN);
     assert_string_equal(drain(), "m.n.Az..C..B");
-}
-
-static void an_older_peer_gets_no_pieces(void **state)
-{
-    (void)state;
-    queue.takes_pieces = false;
-    put_all(lane("f", 1, 1), "AB", LARGE);
-    put_all(lane("f", 1, 2), "mn", TURN);
-    assert_string_equal(drain(), "mAnB");
 }
 
 static void a_cancel_spares_a_message_that_has_begun(void **state)
@@ -376,7 +366,6 @@ int main(void)
         TEST(a_token_overtakes_other_calls_but_not_its_own),
         TEST(a_flood_of_small_messages_waits_too),
         TEST(large_messages_leave_in_pieces_one_at_a_time),
-        TEST(an_older_peer_gets_no_pieces),
         TEST(a_cancel_spares_a_message_that_has_begun),
         TEST(a_cancel_and_a_closed_session_free_only_their_messages),
         TEST(a_last_message_follows_all_earlier_ones),

@@ -185,22 +185,38 @@ static void a_connected_follower_is_no_leader(void **state)
     RUN_UNTIL(&net, upstream_has_leader(all));
 }
 
-static void an_older_scheduler_counts_as_a_leader(void **state)
+/* The second request passes the first, which the scheduler would have heard earlier. */
+static void a_request_waits_for_a_scheduler_of_its_version(void **state)
 {
     (void)state;
+    struct asker later = {.upstream = {.version_min = version_own.max, .answered = on_answer}};
+    struct asker usual;
+    const struct message m = question_of(WAIT_MS);
+    later.upstream.data = &later;
     link_close(net.server.last, false, "it is replaced");
     assert_int_equal(hear().type, MESSAGE_HELLO);
-    upstream_watch_leader(all);
-    assert_false(upstream_has_leader(all));
-    say(&(struct message){.type = MESSAGE_HELLO, .hello = {.version_min = 1, .version_max = 6}});
-    RUN_UNTIL(&net, upstream_has_leader(all));
+    assert_false(upstream_leader_is_connected(all));
+    say(&(struct message){
+        .type = MESSAGE_HELLO,
+        .hello = {.version_min = version_own.min, .version_max = version_own.min}});
+    RUN_UNTIL(&net, upstream_leader_is_connected(all));
+    assert_true(status_is_ok(upstream_request_start(all, &later.upstream, &m, NULL)));
+    assert_null(later.upstream.to);
+    start(&usual, NULL, &m);
+    assert_int_equal(hear().request, usual.upstream.request);
+    upstream_request_cancel(&usual.upstream);
+    link_close(net.server.last, false, "it is upgraded");
+    greet();
+    assert_int_equal(hear().request, later.upstream.request);
+    upstream_request_cancel(&later.upstream);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_connected_follower_is_no_leader, setup, teardown),
-        cmocka_unit_test_setup_teardown(an_older_scheduler_counts_as_a_leader, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_request_waits_for_a_scheduler_of_its_version, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(a_wait_goes_on_with_what_is_left_of_it, setup, teardown),
         cmocka_unit_test_setup_teardown(a_wait_that_is_over_asks_without_waiting, setup, teardown),
         cmocka_unit_test_setup_teardown(an_expired_certificate_ends_all_but_a_call_that_was_let_in,

@@ -252,8 +252,7 @@ static void the_follower_with_the_longer_log_wins_out_of_turn(void **state)
     net_free(n);
 }
 
-/* An older build ignores closed connections, and grants a pre-vote after one timeout. */
-static void beside_an_older_build_the_election_takes_one_timeout(void **state)
+static void beside_a_voter_that_notices_nothing_the_election_takes_one_timeout(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
@@ -317,7 +316,7 @@ int main(void)
         cmocka_unit_test(a_dead_leader_is_replaced_long_before_the_timeout),
         cmocka_unit_test(followers_that_notice_at_different_times_elect_once),
         cmocka_unit_test(the_follower_with_the_longer_log_wins_out_of_turn),
-        cmocka_unit_test(beside_an_older_build_the_election_takes_one_timeout),
+        cmocka_unit_test(beside_a_voter_that_notices_nothing_the_election_takes_one_timeout),
         cmocka_unit_test(a_reset_of_a_minority_changes_no_term),
         cmocka_unit_test(resets_one_after_the_other_change_no_term),
         cmocka_unit_test(only_the_connections_to_the_leader_count),

@@ -71,7 +71,7 @@ static void check_names(struct harness *h)
 {
     harness_invoke(h, 33, "name");
     harness_expect(h, 33, STATUS_OK, "v-00000000000000000000000011");
-    /* As an agent of before sends it. */
+    /* A frame need not name its invocation. */
     harness_send_packet(h, 34, RUNNER_FLAG_FIRST, "name", 4);
     harness_expect(h, 34, STATUS_OK, "");
 }

@@ -108,11 +108,9 @@ class ReplayTest(unittest.TestCase):
         self.replay("seconds 30\nnode cpu=4000 starts=1\nfn f copies=3 start=2000 burst=1\n")
         self.assertAlmostEqual(self.summary("waited_s")[0], 2 + 4 + 6, delta=0.4)
 
-    def test_baselines_start_without_waves(self):
-        self.replay("seconds 30\nnode cpu=100000 starts=2\nfn f burst=100 ms=10 warm=high\n", "--idle", "60s,auto", "--baselines")
-        without, in_waves = self.summary("starts")
-        self.assertEqual(without, 100)
-        self.assertLess(in_waves, 20)
+    def test_a_burst_starts_instances_in_waves(self):
+        self.replay("seconds 30\nnode cpu=100000 starts=2\nfn f burst=100 ms=10 warm=high\n", "--idle", "60s,auto")
+        self.assertLess(max(self.summary("starts")), 20)
         self.assertEqual(self.summary("calls"), [100, 100])
 
     def test_actions_reach_the_core(self):
@@ -126,9 +124,6 @@ class ReplayTest(unittest.TestCase):
         self.replay("seconds 60\nnode cpu=1000\nfn f backlog=1 ms=25000 sigma=0\nat 10 failover\n")
         self.assertEqual((self.summary("starts"), self.rows()[0]["done"]), ([1], "2"))
         self.replay("seconds 20\nnode cpu=1000\nfn f burst=1 from=1 ms=10000 sigma=0 want=100\nat 5 failover\n", code=1)
-
-    def test_an_older_agent_runs_functions_with_the_newer_scaling_keys(self):
-        self.replay("seconds 20\nnode cpu=4000 legacy=1\nfn f idle=auto warm=high buffer=1 burst=2 ms=10 timeout=5000 want=100\n")
 
     def test_a_rollout_that_cannot_finish_does_not_stop_time_slices(self):
         self.replay("seconds 300\nnode cpu=2000\nfn old slots=3 max=1 backlog=18 ms=300 start=30000\nfn a backlog=5 max=1\n"

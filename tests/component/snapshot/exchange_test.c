@@ -1,7 +1,6 @@
 /* Agents that get snapshots from each other over TLS, and who else may not. */
 #include "agent/artifact/image_store.h"
 #include "agent/exchange/snapshot_exchange.h"
-#include "agent/snapshot/store/fetch.h"
 #include "common/net/link.h"
 #include "common/net/link_fault.h"
 #include "proto/codec.h"
@@ -262,7 +261,6 @@ static void a_revocation_in_the_middle_counts(void **state)
     struct exchanging *e = *state;
     slow_fetch_begin(e);
     e->n1.revoked = "n2";
-    snapshot_exchange_revoke(e->n1.exchange);
     slow_fetch_fails(e);
 }
 
@@ -271,7 +269,6 @@ static void a_source_that_is_revoked_in_the_middle_is_left(void **state)
     struct exchanging *e = *state;
     slow_fetch_begin(e);
     e->n2.revoked = "n1";
-    snapshot_exchange_revoke(e->n2.exchange);
     slow_fetch_fails(e);
 }
 
@@ -283,27 +280,13 @@ static void a_source_shuts_down_in_the_middle(void **state)
     slow_fetch_fails(e);
 }
 
-/* ---- Somebody who is no agent, or asks for something else ---- */
+/* ---- Somebody who opens a link ---- */
 
 struct stranger {
     struct link_hub *hub;
-    struct message say; /* once hello was heard */
-    unsigned times;
-    unsigned opens, answers, hellos, closes, failures;
-    struct buffer pieces[SNAPSHOT_EXCHANGE_CHUNKS_MAX]; /* of an answer about a snapshot */
-    size_t pieces_count;
-    uint32_t total;
+    unsigned opens, answers, closes, failures;
     bool closed;
 };
-
-static void say(struct link *l, const struct message *m)
-{
-    struct buffer bytes = {0};
-    assert_true(status_is_ok(message_encode(m, &bytes)));
-    const struct bytes part = bytes_of(bytes.data, bytes.size);
-    assert_true(status_is_ok(link_send(l, &part, 1)));
-    buffer_close(&bytes);
-}
 
 static void stranger_open(void *data, struct link *l)
 {
@@ -311,31 +294,20 @@ static void stranger_open(void *data, struct link *l)
     const struct message hello = {
         .type = MESSAGE_HELLO,
         .hello = {.version_min = version_own.min, .version_max = version_own.max, .build = "0"}};
+    struct buffer bytes = {0};
     s->opens++;
-    say(l, &hello);
-    for (unsigned i = 0; i < s->times; i++) {
-        say(l, &s->say);
-    }
+    assert_true(status_is_ok(message_encode(&hello, &bytes)));
+    const struct bytes part = bytes_of(bytes.data, bytes.size);
+    assert_true(status_is_ok(link_send(l, &part, 1)));
+    buffer_close(&bytes);
 }
 
 static void stranger_message(void *data, struct link *l, struct bytes payload)
 {
     struct stranger *s = data;
-    struct arena a = {0};
-    struct message m;
-    assert_true(status_is_ok(message_decode(payload, &a, &m, NULL)));
+    (void)l;
+    (void)payload;
     s->answers++;
-    s->hellos += m.type == MESSAGE_HELLO;
-    if (m.type == MESSAGE_SNAPSHOT_DATA) {
-        s->total = m.snapshot_data.total;
-        s->pieces_count = m.snapshot_data.pieces_count;
-        for (size_t i = 0; i < s->pieces_count; i++) {
-            const struct bytes piece = m.snapshot_data.pieces[i].data;
-            assert_true(status_is_ok(buffer_append(&s->pieces[i], piece.data, piece.size)));
-        }
-        link_close(l, true, "it has its answer");
-    }
-    arena_close(&a);
 }
 
 static void stranger_close(void *data, struct link *l, struct status why, const char *reason)
@@ -356,11 +328,10 @@ static void stranger_failed(void *data, const char *address, struct status why, 
     s->failures++;
 }
 
-/* Connects to n1 with that name, and says m so often. Returns when the connection has ended. */
-static struct stranger stranger_tries(struct exchanging *e, const char *uri,
-                                      const struct message *m, unsigned times)
+/* Connects to n1 with that name, and says hello. Returns when the connection has ended. */
+static struct stranger stranger_try(struct exchanging *e, const char *uri)
 {
-    struct stranger s = {.say = *m, .times = times};
+    struct stranger s = {0};
     struct test_certificate certificate;
     struct errmsg msg = {""};
     const struct identity expect = {.role = ROLE_AGENT};
@@ -380,126 +351,14 @@ static struct stranger stranger_tries(struct exchanging *e, const char *uri,
     return s;
 }
 
-static struct stranger stranger_try(struct exchanging *e, const char *uri, const struct message *m)
+static void nobody_is_served_on_a_link(void **state)
 {
-    return stranger_tries(e, uri, m, 1);
-}
-
-static void only_agents_are_let_in(void **state)
-{
-    static const char *const others[] = {"skep://test/user/u", "skep://test/scheduler/s1",
-                                         "skep://test/join/j", "skep://other/agent/n2"};
-    const struct message m = {.type = MESSAGE_SNAPSHOT_GET, .request = 1};
-    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
-        struct stranger s = stranger_try(*state, others[i], &m);
-        assert_int_equal(s.answers, 0);
+    static const char *const all[] = {"skep://test/user/u", "skep://test/scheduler/s1",
+                                      "skep://test/join/j", "skep://other/agent/n2",
+                                      "skep://test/agent/n9"};
+    for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {
+        assert_int_equal(stranger_try(*state, all[i]).answers, 0);
     }
-}
-
-static void agents_may_ask_for_nothing_else(void **state)
-{
-    const struct message wrong[] = {
-        {.type = MESSAGE_START, .request = 1},
-        {.type = MESSAGE_AGENT_SECRETS},
-        {.type = MESSAGE_SNAPSHOT_DATA, .request = 1},
-        {.type = MESSAGE_SNAPSHOT_GET, .snapshot_get = {.count = SNAPSHOT_EXCHANGE_CHUNKS_MAX + 1}},
-    };
-    for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
-        struct stranger s = stranger_try(*state, "skep://test/agent/n9", &wrong[i]);
-        assert_int_equal(s.opens, 1);
-        assert_int_equal(s.closes, 1);
-        assert_int_equal(s.answers, s.hellos);
-    }
-}
-
-/* Asks as an agent without lanes does. Call pieces_close on the result. */
-static struct stranger old_agent_asks(struct exchanging *e, uint32_t first, uint32_t count)
-{
-    struct errmsg msg = {""};
-    struct message m = {.type = MESSAGE_SNAPSHOT_GET,
-                        .request = 1,
-                        .snapshot_get = {.first = first, .count = count}};
-    assert_true(status_is_ok(
-        snapshots_name(e->n1.node.snapshots, &e->nodes.start, &m.snapshot_get.name, &msg)));
-    return stranger_try(e, "skep://test/agent/n9", &m);
-}
-
-static void pieces_close(struct stranger *s)
-{
-    for (size_t i = 0; i < s->pieces_count; i++) {
-        buffer_close(&s->pieces[i]);
-    }
-}
-
-static void an_agent_without_lanes_gets_the_snapshot_on_a_link(void **state)
-{
-    struct exchanging *e = *state;
-    struct errmsg msg = {""};
-    struct snapshot_fetch *f;
-    struct stranger s = old_agent_asks(e, 0, 0);
-    assert_int_equal(s.pieces_count, 1);
-    assert_int_equal(s.total, s.pieces[0].size);
-    assert_true(status_is_ok(snapshot_fetch_open(&f, snapshots_store(e->n2.node.snapshots),
-                                                 bytes_of(s.pieces[0].data, s.total), &msg)));
-    pieces_close(&s);
-    struct chunk_checker *checker = chunk_checker_new();
-    uint32_t first = 0;
-    uint32_t count;
-    while ((count = snapshot_fetch_missing(f, SNAPSHOT_EXCHANGE_CHUNKS_MAX, &first)) > 0) {
-        s = old_agent_asks(e, first, count);
-        assert_int_equal(s.pieces_count, count);
-        for (uint32_t i = 0; i < count; i++) {
-            struct checked_chunk chunk;
-            const struct bytes sealed = bytes_of(s.pieces[i].data, s.pieces[i].size);
-            assert_true(
-                status_is_ok(snapshot_fetch_check(f, checker, first + i, sealed, &chunk, &msg)));
-            assert_true(status_is_ok(snapshot_fetch_put(f, &chunk, &msg)));
-        }
-        pieces_close(&s);
-    }
-    assert_true(status_is_ok(snapshot_fetch_commit(f, &msg)));
-    assert_int_equal(old_agent_asks(e, first - 1, 2).pieces_count, 0);
-    chunk_checker_free(checker);
-    snapshot_fetch_close(f);
-}
-
-enum { POOL_WORKS = 32 /* as many as the pool has threads, or more */ };
-
-static void wait_on_the_pool(uv_work_t *work)
-{
-    uv_sem_wait(work->data);
-}
-
-static void on_waited(uv_work_t *work, int status)
-{
-    work->data = NULL;
-    assert_int_equal(status, 0);
-}
-
-/* Asks twice at once and is thrown out while its first answer waits for the disk; comes back. */
-static void an_agent_comes_back_before_its_answer(void **state)
-{
-    struct exchanging *e = *state;
-    const struct message m = {.type = MESSAGE_SNAPSHOT_GET, .request = 1};
-    uv_work_t works[POOL_WORKS];
-    uv_sem_t sem;
-    assert_int_equal(uv_sem_init(&sem, 0), 0);
-    for (size_t i = 0; i < POOL_WORKS; i++) {
-        works[i].data = &sem;
-        assert_int_equal(uv_queue_work(&e->nodes.loop, &works[i], wait_on_the_pool, on_waited), 0);
-    }
-    for (size_t i = 0; i < 2; i++) {
-        struct stranger s = stranger_tries(e, "skep://test/agent/n9", &m, 2);
-        assert_int_equal(s.opens, 1);
-        assert_int_equal(s.answers, s.hellos);
-    }
-    for (size_t i = 0; i < POOL_WORKS; i++) {
-        uv_sem_post(&sem);
-    }
-    for (size_t i = 0; i < POOL_WORKS; i++) {
-        NODES_UNTIL(&e->nodes, works[i].data == NULL);
-    }
-    uv_sem_destroy(&sem);
 }
 
 int main(void)
@@ -518,10 +377,7 @@ int main(void)
         EXCHANGE_TEST(a_revocation_in_the_middle_counts),
         EXCHANGE_TEST(a_source_that_is_revoked_in_the_middle_is_left),
         EXCHANGE_TEST(a_source_shuts_down_in_the_middle),
-        EXCHANGE_TEST(only_agents_are_let_in),
-        EXCHANGE_TEST(agents_may_ask_for_nothing_else),
-        EXCHANGE_TEST(an_agent_without_lanes_gets_the_snapshot_on_a_link),
-        EXCHANGE_TEST(an_agent_comes_back_before_its_answer),
+        EXCHANGE_TEST(nobody_is_served_on_a_link),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

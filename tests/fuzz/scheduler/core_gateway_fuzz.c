@@ -13,7 +13,6 @@
 #include "proto/holds.h"
 #include "proto/public_caller.h"
 #include "proto/routed.h"
-#include "proto/version.h"
 #include "scheduler/core/access/builder_rights.h"
 #include "scheduler/server/base/roles.h"
 #include "scheduler/state/catalog.h"
@@ -393,11 +392,8 @@ static struct core_world *begin(void)
     struct core_world *w = core_world_new();
     seen = (struct observed){0};
     w->observe = observe;
-    core_world_submit(w, (struct command){.type = COMMAND_CLUSTER_VERSION,
-                                          .command_cluster_version.version = VERSION_LATEST});
     core_world_submit(w, (struct command){.type = COMMAND_NAMESPACE_PUT,
                                           .command_namespace_put = {.name = "team", .owner = ""}});
-    core_agent_speaks(w->core, AGENT, VERSION_LATEST);
     core_world_do(w, STEP_REGISTER, 0, 1);
     for (unsigned n = INVOKER; n < CREDENTIALS; n++) {
         step_token(w, (uint8_t)n, 60);

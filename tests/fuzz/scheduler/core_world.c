@@ -202,8 +202,7 @@ static struct status deploy_submit(struct core_world *w, struct function_spec *s
     CHECK(status_is_ok(spec_release_steps(spec, steps, &c.command_deploy.steps_count, NULL)));
     c.command_deploy.steps = steps;
     c.command_deploy.hold = spec->release_hold;
-    if (strcmp(spec->name, "h") == 0 &&
-        catalog_cluster_version(core_catalog(w->core)) == VERSION_LATEST) {
+    if (strcmp(spec->name, "h") == 0) {
         c.command_deploy.lease = spec->name;
         c.command_deploy.lease_detached = spec->scale_min == 0;
     }
@@ -673,7 +672,6 @@ static void step_register(struct core_world *w, uint8_t a, uint8_t b)
                                           .gpu_count = (b & 2) != 0,
                                           .egress = true,
                                           .processors = b / 32 % 2,
-                                          .idle_frees_cpu = (b & 16) == 0,
                                           .answers_former = (b & 64) == 0,
                                           .gvisor = (b & 4) != 0 ? "kvm" : "",
                                           .gvisor_why = "",
@@ -717,8 +715,8 @@ static void step_connect(struct core_world *w, uint8_t a, uint8_t b)
         (void)snprintf(who.name.text, sizeof who.name.text, "%c%u", is_agent(peer) ? 'n' : 'u',
                        (unsigned)peer);
         core_peer_open(w->core, w->now, peer, &who);
-        if (is_agent(peer) && b > 0) {
-            core_agent_speaks(w->core, peer, b);
+        if (is_agent(peer)) {
+            core_agent_speaks(w->core, peer, b % 2 == 0 ? VERSION_LATEST : VERSION_OLDEST);
         }
     }
     w->connected[peer] = !w->connected[peer];
@@ -802,13 +800,17 @@ struct core_world *core_world_new(void)
                                  .admitted = core_world_admitted};
     const struct core_env silent = {.send = silent_send, .payload_dropped = env_payload_dropped};
     const struct core_config config = {0};
-    const struct core_member members[] = {{"s1", SKEP_VERSION, VERSION_LATEST, true}};
     w->core = mem_must(core_new(&env, &config));
     w->replica = mem_must(core_new(&silent, &config));
     w->now = (struct core_time){10000000, 1700000000000};
     w->term = 1;
-    core_founded(w->core);
-    core_members(w->core, w->now, members, 1);
+    const struct command raise = {.type = COMMAND_CLUSTER_VERSION,
+                                  .by = "scheduler",
+                                  .time_ms = w->now.unix_ms,
+                                  .command_cluster_version.version = VERSION_LATEST};
+    w->index++;
+    CHECK(status_is_ok(core_apply(w->core, w->now, w->index, &raise, NULL)));
+    CHECK(status_is_ok(core_apply(w->replica, w->now, w->index, &raise, NULL)));
     core_role(w->core, w->now, true, w->term, "s1", "127.0.0.1:1");
     for (unsigned peer = 0; peer < WORLD_PEERS; peer++) {
         core_world_do(w, STEP_CONNECT, (uint8_t)peer, 0);

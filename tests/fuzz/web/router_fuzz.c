@@ -418,7 +418,8 @@ static void step_link(struct world *w, uint8_t a, uint8_t b)
 static void step_beat(struct world *w, uint8_t a, uint8_t b)
 {
     say(w, a, AGENT,
-        &(struct message){.type = MESSAGE_HEARTBEAT, .heartbeat.stopping = b % 2 != 0});
+        &(struct message){.type = MESSAGE_HEARTBEAT,
+                          .heartbeat = {.stopping = b % 2 != 0, .leased = true}});
 }
 
 static void step_wait(struct world *w, uint8_t a, uint8_t b)

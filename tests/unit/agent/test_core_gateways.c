@@ -18,7 +18,6 @@ static int setup(void **state)
 {
     (void)recording_setup_led(state);
     struct recording *r = *state;
-    agent_core_peer_version(r->core, LEADER, ROUTED_VERSION);
     receive_lead(r, LEADER, TERM, 1000);
     have_ready(r, 1, 2);
     assert_true(status_is_ok(agent_core_gateway_open(r->core, GATEWAY)));
@@ -157,15 +156,13 @@ static void the_sums_of_many_users_leave_durations_apart(void **state)
 {
     enum { USERS = 5000 };
     struct recording *r = *state;
-    agent_core_peer_version(r->core, LEADER, ROUTED_VERSION - 1); /* It takes no records. */
-    receive_lead(r, LEADER, TERM, 1000);
+    r->now_us += 2 * SECOND_US; /* Without a lease, no record is sent. */
     for (unsigned n = 1; n <= USERS; n++) {
         call_lasts(r, n, 10);
     }
     call_lasts(r, USERS + 1, 1000);
     call_lasts(r, USERS + 2, 100000);
     tick_at(r, r->now_us + 10000);
-    agent_core_peer_version(r->core, LEADER, ROUTED_VERSION);
     receive_lead(r, LEADER, TERM + 1, 1000);
     assert_int_equal(r->ended_sums, 3);
 }

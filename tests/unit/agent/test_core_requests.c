@@ -15,9 +15,7 @@
 
 static void lead(struct recording *r, uint64_t peer, uint64_t term)
 {
-    const struct message m = {.type = MESSAGE_LEAD,
-                              .term = term,
-                              .lead = {.leader = "s", .nested = true, .takes_parts = true}};
+    const struct message m = {.type = MESSAGE_LEAD, .term = term, .lead = {.leader = "s"}};
     agent_core_receive(r->core, r->now_us, peer, &m);
 }
 
@@ -91,15 +89,6 @@ static void open_requests_are_bounded(void **state)
     }
     ask(r, 0, RUNNER_ASK_CALL);
     recording_expect(r, "answer 0 LIMIT\n");
-}
-
-static void an_older_leader_gets_no_request(void **state)
-{
-    struct recording *r = *state;
-    receive_lead(r, 1, 5, 1000);
-    recording_clear(r);
-    ask(r, 7, RUNNER_ASK_CALL);
-    recording_expect(r, "answer 7 UNSUPPORTED\n");
 }
 
 static void a_new_leader_hears_of_a_canceled_call_that_had_spawned(void **state)
@@ -238,17 +227,6 @@ static void an_instance_has_its_own_bound(void **state)
     recording_expect(r, "answer 0 LIMIT\nsend 1 call\nsend 1 call_cancel\nsend 1 call\n");
 }
 
-static void a_leader_of_version_12_needs_a_parent(void **state)
-{
-    struct recording *r = *state;
-    agent_core_peer_version(r->core, 1, NESTED_WITHOUT_PARENT_VERSION - 1);
-    lead(r, 1, 5);
-    recording_clear(r);
-    instance_ask(r, 1, 7, RUNNER_ASK_CALL);
-    ask(r, 8, RUNNER_ASK_CALL);
-    recording_expect(r, "answer 7 UNSUPPORTED\nsend 1 call\n");
-}
-
 /* ---- Gateways and streams ---- */
 
 enum { GATEWAY = 9, CHILD = 2 };
@@ -377,7 +355,6 @@ int main(void)
         TEST(a_cancel_ends_open_and_later_requests),
         TEST(a_call_stays_with_the_former_leader),
         TEST(open_requests_are_bounded),
-        TEST(an_older_leader_gets_no_request),
         TEST(a_new_leader_hears_of_a_canceled_call_that_had_spawned),
         TEST(a_call_that_has_lost_its_caller_keeps_its_children),
         TEST(one_namespace_cannot_displace_the_stopped_calls_of_another),
@@ -385,7 +362,6 @@ int main(void)
         TEST(a_request_without_a_parent_is_as_deep_as_what_runs),
         TEST(the_origin_is_returned_unless_it_is_in_doubt),
         TEST(an_instance_has_its_own_bound),
-        TEST(a_leader_of_version_12_needs_a_parent),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -130,8 +130,7 @@ static void a_log_names_its_function_until_it_goes(void **state)
     }
     look(x);
     assert_string_equal(ended_log_function(path).text, "");
-    assert_int_equal(id_compare(instance_table_log_last(x->table, "shop/f"), id_make(2, 0, 0)), 0);
-    assert_true(id_is_zero(instance_table_log_last(x->table, "shop/old")));
+    assert_string_equal(instance_table_log_function(x->table, id_make(2, 0, 0)).text, "shop/f");
 }
 
 /* Names sort by time: the prefix, then the number. */

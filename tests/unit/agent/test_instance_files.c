@@ -427,7 +427,7 @@ static void meta_that_is_none_is_refused(void **state)
 
 #define ONE_LAYER "\"npm\":\"1111111111111111111111111111111111111111111111111111111111111111\""
 
-static void meta_keeps_a_single_layer_as_older_agents_do(void **state)
+static void meta_reads_a_single_layer_without_a_list(void **state)
 {
     (void)state;
     struct instance_meta m, back;
@@ -440,7 +440,7 @@ static void meta_keeps_a_single_layer_as_older_agents_do(void **state)
         m.layers[m.layers_count].v[0] = (uint8_t)m.layers_count;
     }
     assert_true(status_is_ok(instance_meta_encode(&m, &json)));
-    assert_non_null(memmem(json.data, json.size, ONE_LAYER, strlen(ONE_LAYER)));
+    assert_non_null(memmem(json.data, json.size, "\"npm\":[", strlen("\"npm\":[")));
     assert_true(status_is_ok(instance_meta_decode(bytes_of(json.data, json.size), &back, NULL)));
     assert_memory_equal(back.layers, m.layers, sizeof m.layers);
     json.size--;
@@ -478,7 +478,7 @@ int main(void)
         T(a_command_of_too_many_words_is_refused),
         T(meta_reads_back),
         T(meta_that_is_none_is_refused),
-        T(meta_keeps_a_single_layer_as_older_agents_do),
+        T(meta_reads_a_single_layer_without_a_list),
         T(layers_of_a_kind_form_a_stack),
         T(meta_has_a_limit),
     };

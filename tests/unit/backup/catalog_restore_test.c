@@ -1,6 +1,7 @@
 /* What a restore takes from the backup, and what it keeps of the new cluster. */
 #include "common/store/digest.h"
 #include "proto/codec.h"
+#include "proto/stored_versions.h"
 #include "proto/version.h"
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/backup_spec.h"
@@ -310,6 +311,7 @@ static void every_kind_of_state_comes_back_or_is_an_exception(void **state)
     backup.usage_counted_ms = 1;
     backup.pool_usage = &(struct usage_pool){ledger_month_of(backup.time_ms), "spot", 5};
     backup.pool_usage_count = 1;
+    backup.retention_began_ms = 1;
     backup.lease_term = 7;
     backup.leases_kept = bytes_of(kept, sizeof kept);
     OK(restore_as(RESTORE_SAME_CA));
@@ -476,7 +478,7 @@ static void members_that_a_revoked_certificate_admitted_are_revoked(void **state
     assert_true(is_revoked("4111111111111111") && is_revoked("4222222222222222"));
     assert_non_null(catalog_revoked_find(&cluster, "web", "w1"));
     assert_false(is_revoked(NEW_FAMILY) || is_revoked("4333333333333333"));
-    own.cluster_version = RESTORE_KINDS_VERSION; /* Its log replays as it ran. */
+    own.cluster_version = VERSION_10; /* Its log replays as it ran. */
     OK(restore_as(RESTORE_SAME_CA));
     assert_false(is_revoked("4111111111111111"));
 }

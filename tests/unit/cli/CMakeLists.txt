@@ -16,7 +16,7 @@ target_link_options(cli_paging_test PRIVATE
   LINKER:--wrap=client_ask,--wrap=client_close,--wrap=cli_connect,--wrap=cli_leader_find,--wrap=cli_forward)
 skep_test(cli_image_upload_test SOURCES image_upload_test.c LINK skep_cli)
 target_link_options(cli_image_upload_test PRIVATE
-  LINKER:--wrap=client_ask,--wrap=client_leader_reads,--wrap=chunk_upload_run,--wrap=uv_hrtime)
+  LINKER:--wrap=client_ask,--wrap=chunk_upload_run,--wrap=uv_hrtime)
 skep_test(cli_leader_link_test
   SOURCES leader_link_test.c ${CMAKE_SOURCE_DIR}/cli/common/leader_link.c ${CMAKE_SOURCE_DIR}/cli/common/output.c
   LINK skep_config skep_message skep_common PkgConfig::jansson PkgConfig::libuv)
@@ -100,3 +100,5 @@ add_test(NAME cli_hub_model_test COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURREN
 add_test(NAME cli_dockerfile_test
   COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/dockerfile_test.py ${CMAKE_BINARY_DIR}/lib/skep/e2b_dockerfile_utils.whl)
 set_tests_properties(cli_dockerfile_test cli_hub_model_test PROPERTIES LABELS unit)
+add_test(NAME cli_old_gateway_test COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/old_gateway_test.py $<TARGET_FILE:skep>)
+set_tests_properties(cli_old_gateway_test PROPERTIES LABELS unit)

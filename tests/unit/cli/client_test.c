@@ -37,6 +37,7 @@ struct scheduler {
     script script;
     bool dies;
     uint32_t newer; /* by how many versions it is */
+    bool is_old;    /* it is from before VERSION_OLDEST */
     unsigned asked; /* read when the thread is joined, or by the script */
     char keys[MANY][64];
 };
@@ -64,10 +65,12 @@ static void on_message(void *data, struct link *l, struct bytes payload)
     struct errmsg msg;
     assert_true(status_is_ok(message_decode(payload, &a, &m, &msg)));
     if (m.type == MESSAGE_HELLO) {
-        send_message(l, &(struct message){.type = MESSAGE_HELLO,
-                                          .hello = {.version_min = version_own.min + s->newer,
-                                                    .version_max = version_own.max + s->newer,
-                                                    .build = "test"}});
+        const struct hello own = {.version_min = version_own.min + s->newer,
+                                  .version_max = version_own.max + s->newer,
+                                  .build = "test"};
+        const struct hello old = {
+            .version_min = 1, .version_max = VERSION_OLDEST - 1, .build = "0.2.0"};
+        send_message(l, &(struct message){.type = MESSAGE_HELLO, .hello = s->is_old ? old : own});
     } else {
         struct message answer = {.type = MESSAGE_REPLY, .reply = {.message = "", .leader = ""}};
         s->asked++;
@@ -385,6 +388,23 @@ static void a_scheduler_of_another_version_is_not_asked(void **state)
     assert_int_equal(scheduler.asked, 0);
 }
 
+static void a_scheduler_before_the_oldest_release_is_refused_with_both_ways(void **state)
+{
+    (void)state;
+    enum status_code answered;
+    struct errmsg msg = {.text = ""};
+    scheduler.is_old = true;
+    scheduler_run(leaderless);
+    struct status s = ask_spawn("k", ASK_MS, &answered, &msg);
+    scheduler_stop();
+    assert_int_equal(s.code, STATUS_UNSUPPORTED);
+    assert_non_null(
+        strstr(msg.text, "(Skep 0.2.0) is older than 0.3.0: upgrade the cluster to 0.3.0"));
+    assert_non_null(
+        strstr(msg.text, "copy the data directories, install the new release, and start it"));
+    assert_int_equal(scheduler.asked, 0);
+}
+
 static enum deed close_always(unsigned n, const struct message *m, struct message *answer)
 {
     (void)answer;
@@ -594,6 +614,7 @@ int main(void)
         T(a_limit_without_a_time_is_final),
         T(an_election_is_waited_for),
         T(a_scheduler_of_another_version_is_not_asked),
+        T(a_scheduler_before_the_oldest_release_is_refused_with_both_ways),
         T(a_spawn_that_was_sent_and_never_answered_is_unknown),
         T(a_request_whose_time_is_up_under_way_is_unknown),
         T(a_payload_is_put_again_when_the_connection_is_lost),

@@ -409,7 +409,6 @@ static void the_guard_refuses_each_fault_that_can_end_a_sandbox(void **state)
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         plan_ok(cases[i].step);
-        plan.cluster_version = 21;
         const struct trial_sandbox *box = sandbox_open("v1", "lab/desk", "n2");
         sandboxes_guard(&t, &plan, NULL);
         const bool refused = t.guards_count == 1 && !t.guards[0].ok;
@@ -421,17 +420,6 @@ static void the_guard_refuses_each_fault_that_can_end_a_sandbox(void **state)
     plan_ok("{fault: net.cut, on: leader, for: 5s}");
     plan.schedulers_count = 1; /* The only scheduler goes on leading. */
     assert_true(sandboxes_step_endangers(&t.steps[0], &plan, "n2"));
-}
-
-static void a_pause_of_an_older_leader_without_a_successor_can_end_sandboxes(void **state)
-{
-    (void)state;
-    plan_ok("{fault: process.pause, on: schedulers, for: 30s}");
-    plan.cluster_version = 20;
-    assert_true(sandboxes_step_endangers(&t.steps[0], &plan, "n2"));
-    plan_ok("{fault: process.pause, on: leader, for: 30s}");
-    plan.cluster_version = 20;
-    assert_false(sandboxes_step_endangers(&t.steps[0], &plan, "n2"));
 }
 
 static void the_sandboxes_of_a_check_do_not_hold_the_fault_back(void **state)
@@ -541,8 +529,6 @@ int main(void)
         cmocka_unit_test_teardown(a_target_that_is_already_away_gets_no_fault, teardown),
         cmocka_unit_test_teardown(the_choice_avoids_nodes_and_zones_with_sandboxes, teardown),
         cmocka_unit_test_teardown(the_guard_refuses_each_fault_that_can_end_a_sandbox, teardown),
-        cmocka_unit_test_teardown(a_pause_of_an_older_leader_without_a_successor_can_end_sandboxes,
-                                  teardown),
         cmocka_unit_test_teardown(the_sandboxes_of_a_check_do_not_hold_the_fault_back, teardown),
         cmocka_unit_test_teardown(the_unknown_fate_of_an_excepted_sandbox_decides_nothing,
                                   teardown),

@@ -40,7 +40,7 @@ static void a_response_tells_whether_a_request_may_have_run(void **state)
         {400, PROBLEM, "{\"code\":\"OK\",\"detail\":\"x\"}", GATEWAY_REFUSED, STATUS_UNSUPPORTED,
          "not from skep-web"},
         {404, PROBLEM, "{\"code\":\"NOT_FOUND\",\"detail\":\"x\"}", GATEWAY_REFUSED,
-         STATUS_UNSUPPORTED, "older than this skep"},
+         STATUS_UNSUPPORTED, "must not end in /api/v1"},
         {413, HTML, GATEWAY_REFUSED, STATUS_LIMIT, "client_max_body_size"},
         {403, HTML, GATEWAY_REFUSED, STATUS_DENIED, "a proxy denied"},
         {302, HTML, GATEWAY_REFUSED, STATUS_UNSUPPORTED, "\"https://elsewhere/\""},

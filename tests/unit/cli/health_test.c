@@ -180,13 +180,13 @@ static void a_cluster_is_not_healthy_before_its_bootstrap_ends(void **state)
     expect(HEALTH_DEGRADED, "still bootstrapping; s1 leads, 1 more may fail");
 }
 
-static void an_older_scheduler_names_its_build_in_the_field_skep(void **state)
+static void each_scheduler_names_its_own_build(void **state)
 {
     (void)state;
     judge((struct view[]){{1, 1, "2", "3", NULL, NULL}, {2, 1, "2", "3", NULL, NULL}, {0}}, 0);
     struct record *older = &h.survey.each[0].records.rows[0];
     struct record *newer = &h.survey.each[1].records.rows[1];
-    older->fields[older->fields_count++] = (struct pair){"skep", "0.1.0", 0};
+    older->fields[older->fields_count++] = (struct pair){"build", "0.1.0", 0};
     newer->fields[newer->fields_count++] = (struct pair){"build", "0.1.0+2", 0};
     health_judge(&h, 0);
     assert_string_equal(shown(0, "build"), "0.1.0");
@@ -282,7 +282,7 @@ int main(void)
         cmocka_unit_test_teardown(only_members_with_healthy_storage_may_fail, teardown),
         cmocka_unit_test_teardown(a_member_that_lacks_one_entry_trails, teardown),
         cmocka_unit_test_teardown(a_cluster_is_not_healthy_before_its_bootstrap_ends, teardown),
-        cmocka_unit_test_teardown(an_older_scheduler_names_its_build_in_the_field_skep, teardown),
+        cmocka_unit_test_teardown(each_scheduler_names_its_own_build, teardown),
         cmocka_unit_test_teardown(who_is_silent_or_has_no_vote_is_named, teardown),
         cmocka_unit_test_teardown(a_lost_majority_is_no_leader, teardown),
         cmocka_unit_test_teardown(recovery_is_not_the_first_advice_while_a_member_is_down,

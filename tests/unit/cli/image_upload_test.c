@@ -45,19 +45,12 @@ static struct bytes missing_of(struct bytes digests, struct arena *a)
 
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names */
 __typeof__(uv_hrtime) __wrap_uv_hrtime;
-__typeof__(client_leader_reads) __wrap_client_leader_reads;
 __typeof__(client_ask) __wrap_client_ask;
 __typeof__(chunk_upload_run) __wrap_chunk_upload_run;
 
 uint64_t __wrap_uv_hrtime(void)
 {
     return now_ms * 1000000;
-}
-
-uint32_t __wrap_client_leader_reads(const struct client *c)
-{
-    (void)c;
-    return IMAGE_CONTENT_VERSION;
 }
 
 struct status __wrap_client_ask(struct client *c, const struct message *m, uint32_t timeout_ms,
@@ -74,6 +67,7 @@ struct status __wrap_client_ask(struct client *c, const struct message *m, uint3
         if (now_ms - used_ms[i] >= GRACE_MS) {
             answer->reply.code = STATUS_CONFLICT;
             answer->reply.message = "not all chunks of the image have been uploaded";
+            answer->reply.detail = bytes_of("upload_incomplete", strlen("upload_incomplete"));
         }
     }
     return status_ok();

@@ -13,7 +13,7 @@ enum { LONG_MS = 600000, ASK_MS_MIN = 20, ASK_MS_MAX = 50 };
 
 static struct client {
     enum status_code failure; /* of the first two requests */
-    uint32_t reads, timeout_ms;
+    uint32_t timeout_ms;
     unsigned asked, opened, closed;
 } fake;
 static const struct context context;
@@ -55,29 +55,17 @@ struct status client_answer_status(const struct message *answer, const char **me
     return status_ok();
 }
 
-uint32_t client_leader_reads(const struct client *c)
-{
-    return c->reads;
-}
-
-const char *client_server(const struct client *c)
-{
-    (void)c;
-    return "s1";
-}
-
 void client_pause(struct client *c, uint32_t ms)
 {
     (void)ms;
     assert_non_null(c);
 }
 
-static enum status_code ask(struct leader_link link, enum status_code failure, uint64_t within_ms,
-                            uint32_t reads)
+static enum status_code ask(struct leader_link link, enum status_code failure, uint64_t within_ms)
 {
     struct message m = {.type = MESSAGE_ADMIN}, answer;
     const struct leader_retry retry = {within_ms, ASK_MS_MIN, ASK_MS_MAX, 0};
-    fake = (struct client){.failure = failure, .reads = reads, .opened = link.client != NULL};
+    fake = (struct client){.failure = failure, .opened = link.client != NULL};
     struct status s = leader_link_retry(&link, &m, retry, &answer, NULL);
     leader_link_close(&link);
     assert_int_equal(fake.closed, fake.opened);
@@ -91,11 +79,11 @@ static const struct leader_link by_token = {.credentials = &token};
 static void only_a_transient_failure_before_the_deadline_is_retried(void **state)
 {
     (void)state;
-    assert_int_equal(ask(supplied, STATUS_UNKNOWN, LONG_MS, 0), STATUS_OK);
+    assert_int_equal(ask(supplied, STATUS_UNKNOWN, LONG_MS), STATUS_OK);
     assert_int_equal(fake.timeout_ms, ASK_MS_MAX);
-    assert_int_equal(ask(supplied, STATUS_DENIED, LONG_MS, 0), STATUS_DENIED);
+    assert_int_equal(ask(supplied, STATUS_DENIED, LONG_MS), STATUS_DENIED);
     assert_int_equal(fake.asked, 1);
-    assert_int_equal(ask(supplied, STATUS_UNKNOWN, 0, 0), STATUS_UNKNOWN);
+    assert_int_equal(ask(supplied, STATUS_UNKNOWN, 0), STATUS_UNKNOWN);
     assert_int_equal(fake.asked, 1);
     assert_int_equal(fake.timeout_ms, ASK_MS_MIN);
 }
@@ -103,20 +91,12 @@ static void only_a_transient_failure_before_the_deadline_is_retried(void **state
 static void a_link_reconnects_unless_its_client_was_supplied(void **state)
 {
     (void)state;
-    assert_int_equal(ask(by_context, STATUS_TIMEOUT, LONG_MS, 0), STATUS_OK);
+    assert_int_equal(ask(by_context, STATUS_TIMEOUT, LONG_MS), STATUS_OK);
     assert_int_equal(fake.opened, 3);
-    assert_int_equal(ask(by_token, STATUS_TIMEOUT, LONG_MS, 0), STATUS_OK);
+    assert_int_equal(ask(by_token, STATUS_TIMEOUT, LONG_MS), STATUS_OK);
     assert_int_equal(fake.opened, 3);
-    assert_int_equal(ask(supplied, STATUS_TIMEOUT, LONG_MS, 0), STATUS_OK);
+    assert_int_equal(ask(supplied, STATUS_TIMEOUT, LONG_MS), STATUS_OK);
     assert_int_equal(fake.opened, 1);
-}
-
-static void only_a_host_refuses_an_old_scheduler(void **state)
-{
-    (void)state;
-    assert_int_equal(ask(by_token, STATUS_UNKNOWN, LONG_MS, 6), STATUS_UNSUPPORTED);
-    assert_int_equal(ask(by_token, STATUS_OK, LONG_MS, 7), STATUS_OK);
-    assert_int_equal(ask(supplied, STATUS_OK, LONG_MS, 6), STATUS_OK);
 }
 
 int main(void)
@@ -124,7 +104,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_a_transient_failure_before_the_deadline_is_retried),
         cmocka_unit_test(a_link_reconnects_unless_its_client_was_supplied),
-        cmocka_unit_test(only_a_host_refuses_an_old_scheduler),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

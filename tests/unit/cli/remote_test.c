@@ -419,20 +419,89 @@ static void pools_replace_only_machines_of_another_build(void **state)
     assert_string_equal(host("old")->action, "left to its pool");
 }
 
-static void a_downgrade_to_older_packages_needs_an_open_upgrade(void **state)
+/* What a cluster of two schedulers and a node says. NULL: as with release 0.3.0, finalized. */
+struct running {
+    const char *version, *leader_speaks, *follower_speaks, *oldest_agent, *node_build, *web_builds;
+};
+
+static const char *or_else(const char *given, const char *usual)
+{
+    return given != NULL ? given : usual;
+}
+
+/* reads: the cluster version of the packages. */
+static struct status upgrade_check(struct running r, unsigned reads)
+{
+    struct record members[] = {
+        ROW(F("name", "s1"), F("leader", "false"), F("build", "b"),
+            F("protocol", or_else(r.follower_speaks, "1-21")),
+            F("cluster_version", or_else(r.version, "21")),
+            F("oldest_agent_version", or_else(r.oldest_agent, "21")),
+            F("web_builds", or_else(r.web_builds, "w1=0.3.0+1"))),
+        ROW(F("name", "s2"), F("leader", "true"), F("protocol", or_else(r.leader_speaks, "1-21")))};
+    struct record nodes[] = {ROW(F("name", "lost")),
+                             ROW(F("name", "n1"), F("build", or_else(r.node_build, "0.3.0")))};
+    struct package_set p = {.version = "v", .cluster_version = reads};
+    p.source = hosts.count > 0 ? SOURCE_HOSTS : SOURCE_ARCHIVE;
+    return upgrade_plan_check(&hosts, &(struct records)RECORDS(members),
+                              &(struct records)RECORDS(nodes), &p, &msg);
+}
+
+static void an_upgrade_takes_a_finalized_cluster_of_the_oldest_release(void **state)
 {
     (void)state;
-    struct record members[] = {
-        ROW(F("name", "s1"), F("cluster_version", "6"), F("protocol", "1-6"))};
-    const struct records listed = RECORDS(members);
-    hosts_add("s1", HOST_SCHEDULER);
-    assert_true(status_is_ok(upgrade_plan_check(&hosts, &listed, &packages, &msg)));
-    host("s1")->facts.has_newer = true;
-    refused(upgrade_plan_check(&hosts, &listed, &packages, &msg), "may not read");
-    members[0].fields[2].value = "1-7";
-    assert_true(status_is_ok(upgrade_plan_check(&hosts, &listed, &packages, &msg)));
-    members[0].fields[1].value = "7";
-    refused(upgrade_plan_check(&hosts, &listed, &packages, &msg), "does not read");
+    const struct running cases[] = {
+        {.version = "21"},
+        {.follower_speaks = ""}, /* It is down. */
+        {.follower_speaks = "21-22", .web_builds = "w1=0.3.0,w2=0.4.0+1,w3=0.10.0,w4=1.0.0"},
+        {.leader_speaks = "21-22", .oldest_agent = "20"}, /* That is a pool's last machine. */
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        assert_int_equal(upgrade_check(cases[i], 22).code, STATUS_OK);
+    }
+}
+
+static void an_upgrade_refuses_what_is_older_and_names_both_ways(void **state)
+{
+    (void)state;
+    const struct {
+        struct running running;
+        const char *says;
+    } cases[] = {
+        {{.version = "20"},
+         "has version 20, and this skep needs version 21: run skep cluster finalize"},
+        {{.version = "20", .follower_speaks = "1-20"},
+         "scheduler s1 (Skep b) is older than 0.3.0: upgrade the cluster to 0.3.0"},
+        {{.oldest_agent = "20", .node_build = "0.2.0+1"},
+         "node n1 (Skep 0.2.0+1) is older than 0.3.0: upgrade all nodes to 0.3.0"},
+        {{.oldest_agent = "20"}, "or the last machine of a pool, is older than 0.3.0"},
+        {{.web_builds = "w1=0.3.0,w2=0.2.0+1"},
+         "gateway w2 (Skep 0.2.0+1) is older than 0.3.0: upgrade all gateways to 0.3.0"},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        const struct status s = upgrade_check(cases[i].running, 22);
+        assert_int_equal(s.code, STATUS_UNSUPPORTED);
+        refused(s, cases[i].says);
+        refused(s, "or stop all daemons and instances, copy the data directories, install the new "
+                   "release, and start it");
+    }
+}
+
+static void a_rollback_works_until_the_upgrade_is_finalized(void **state)
+{
+    (void)state;
+    struct running r = {.leader_speaks = "21-22", .follower_speaks = "21-22"};
+    assert_int_equal(upgrade_check(r, 21).code, STATUS_OK);
+    refused(upgrade_check(r, 20), "cannot downgrade");
+    refused(upgrade_check(r, 0), "cannot downgrade");
+    /* Older daemons do not stand in the way of the release that serves them. */
+    const struct running halfway = {.oldest_agent = "20", .web_builds = "w1=0.2.0"};
+    assert_int_equal(upgrade_check(halfway, 21).code, STATUS_OK);
+    hosts_add("s1", HOST_SCHEDULER); /* with --version */
+    host("s1")->facts.kept_reads = 21;
+    assert_int_equal(upgrade_check(r, 0).code, STATUS_OK);
+    r.version = "22";
+    refused(upgrade_check(r, 0), "finalized at cluster version 22, which that build does not read");
 }
 
 int main(void)
@@ -456,7 +525,9 @@ int main(void)
         T(an_upgrade_begins_with_what_is_down_and_ends_with_gateways),
         T(an_upgrade_tests_a_node_that_is_not_reserved),
         T(pools_replace_only_machines_of_another_build),
-        T(a_downgrade_to_older_packages_needs_an_open_upgrade),
+        T(an_upgrade_takes_a_finalized_cluster_of_the_oldest_release),
+        T(an_upgrade_refuses_what_is_older_and_names_both_ways),
+        T(a_rollback_works_until_the_upgrade_is_finalized),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -127,12 +127,6 @@ void client_pause(struct client *c, uint32_t ms)
     (void)ms;
 }
 
-uint32_t client_leader_reads(const struct client *c)
-{
-    (void)c;
-    return 0;
-}
-
 void client_close(struct client *c)
 {
     (void)c;

@@ -53,9 +53,12 @@ static bool deploy(const char *refused_with, unsigned times)
 static void a_leader_that_lacks_chunks_gets_them_again(void **state)
 {
     (void)state;
-    assert_true(deploy("not all chunks of the code have been uploaded", 1));
+    static const char code[] = "upload_incomplete";
+    detail = bytes_of(code, sizeof code - 1);
+    assert_true(deploy("chunks are missing", 1));
     assert_int_equal(uploads, 2);
-    assert_false(deploy("not all chunks of the image have been uploaded", UINT32_MAX));
+    assert_false(deploy("chunks are missing", UINT32_MAX));
+    detail = bytes_of(NULL, 0);
 }
 
 static void another_conflict_is_final(void **state)
@@ -65,22 +68,11 @@ static void another_conflict_is_final(void **state)
     assert_int_equal(uploads, 1);
 }
 
-static void the_code_decides_whatever_the_message_says(void **state)
-{
-    (void)state;
-    static const char code[] = "upload_incomplete";
-    detail = bytes_of(code, sizeof code - 1);
-    assert_true(deploy("chunks are missing", 1));
-    assert_int_equal(uploads, 2);
-    detail = bytes_of(NULL, 0);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_leader_that_lacks_chunks_gets_them_again),
         cmocka_unit_test(another_conflict_is_final),
-        cmocka_unit_test(the_code_decides_whatever_the_message_says),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -32,13 +32,13 @@ static void a_window_doubles_with_each_round_trip(void **state)
     assert_int_equal(budget.bytes, 0);
 }
 
-static void a_slow_stream_and_an_older_hop_get_no_growth(void **state)
+static void a_slow_stream_and_a_hop_without_budget_get_no_growth(void **state)
 {
     (void)state;
-    struct stream_window tokens = {0}, old = {0};
+    struct stream_window tokens = {0}, capped = {0};
     for (unsigned i = 0; i < 1000; i++, now_ms += 4000) {
         assert_int_equal(consume(&tokens, 1, 17 << 10, MAX), 0);
-        assert_int_equal(consume(&old, 1, INITIAL, 0), 0);
+        assert_int_equal(consume(&capped, 1, INITIAL, 0), 0);
     }
 }
 
@@ -77,7 +77,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_window_doubles_with_each_round_trip),
-        cmocka_unit_test(a_slow_stream_and_an_older_hop_get_no_growth),
+        cmocka_unit_test(a_slow_stream_and_a_hop_without_budget_get_no_growth),
         cmocka_unit_test(a_window_shrinks_only_by_what_is_consumed),
         cmocka_unit_test(stalled_streams_use_only_the_share_of_their_namespace),
     };

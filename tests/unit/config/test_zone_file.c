@@ -47,7 +47,7 @@ static void nine_comes_once_a_day_in_irregular_zones(void **state)
     }
 }
 
-/* Such a function keeps its revision, and deploys on older clusters. */
+/* Such a function keeps its revision. */
 static void a_regular_zone_has_no_exceptions(void **state)
 {
     (void)state;

@@ -39,12 +39,6 @@ bool upstream_permits(const struct upstream *u, const char *credential, const ch
     return false;
 }
 
-uint32_t upstream_leader_speaks(const struct upstream *u)
-{
-    (void)u;
-    return 0;
-}
-
 void upstream_request_cancel(struct upstream_request *r)
 {
     assert_true(r == call || r->answered == NULL);

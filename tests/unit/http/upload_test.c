@@ -27,7 +27,6 @@ static struct front front;
 static struct http_shared shared;
 static struct http_session session;
 static struct {
-    uint32_t leader_speaks;
     const char *credential;
     struct upstream_request *call; /* NULL: none is under way */
     enum message_type type;
@@ -49,12 +48,6 @@ bool upstream_permits(const struct upstream *u, const char *credential, const ch
     (void)credential;
     (void)function;
     return false;
-}
-
-uint32_t upstream_leader_speaks(const struct upstream *u)
-{
-    (void)u;
-    return t.leader_speaks;
 }
 
 struct status upstream_request_start(struct upstream *u, struct upstream_request *r,
@@ -141,7 +134,6 @@ static int setup(void **state)
         .on_head = on_head, .on_request = on_request, .data = &front};
     (void)state;
     memset(&t, 0, sizeof t);
-    t.leader_speaks = UPLOAD_VERSION;
     front = (struct front){.loop = &loop};
     assert_int_equal(uv_loop_init(&loop), 0);
     assert_true(status_is_ok(http_server_new(&loop, &config, &front.http)));
@@ -241,7 +233,6 @@ static void a_body_waits_for_the_first_credit_and_holds_its_client_back(void **s
     assert_true(t.body_follows);
     assert_non_null(strstr(t.head, "content-length: 4194305\r\n\r\n"));
     assert_int_equal(t.call->retries, 0);
-    assert_int_equal(t.call->version_min, UPLOAD_VERSION);
     body_until(LARGE);
     assert_int_equal(t.fed, HTTP_UPLOAD_AHEAD_BYTES);
     assert_int_equal(session.exchanges->holder->bytes, t.fed);
@@ -384,17 +375,13 @@ static void a_response_that_ends_amid_the_body_cancels_the_call(void **state)
     assert_true(t.call == NULL && !t.ended);
 }
 
-static void older_daemons_give_413(void **state)
+static void a_runner_without_uploads_gives_413(void **state)
 {
+    (void)state;
     put(LARGE, "");
     t.call->answered(t.call, &(struct message){.type = MESSAGE_CALL_REPLY,
                                                .call_reply.code = STATUS_UNSUPPORTED});
     assert_int_equal(t.status, 413);
-    (void)teardown(state);
-    (void)setup(state);
-    t.leader_speaks = UPLOAD_VERSION - 1;
-    put(LARGE, "");
-    assert_true(wrote("HTTP/1.1 413") && t.call == NULL);
 }
 
 static void a_handshake_is_no_upload(void **state)
@@ -482,7 +469,7 @@ int main(void)
         TEST(the_body_goes_on_beside_a_response),
         TEST(a_function_that_reads_on_after_its_response_is_canceled),
         TEST(a_response_that_ends_amid_the_body_cancels_the_call),
-        TEST(older_daemons_give_413),
+        TEST(a_runner_without_uploads_gives_413),
         TEST(a_handshake_is_no_upload),
         TEST(an_upload_needs_a_share_of_the_memory),
         TEST(http2_holds_back_the_stream_and_not_the_connection),

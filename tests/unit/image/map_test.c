@@ -62,6 +62,21 @@ static enum status_code read_again(const struct image_map *m, struct image_map *
     return image_map_finish(out).code;
 }
 
+/* The form of images that earlier releases have stored. */
+static struct image_map fixed_cut(const uint8_t *data, size_t size)
+{
+    struct image_map m = {.bytes = size, .count = image_chunks_count(size)};
+    m.chunks = mem_must(mem_zalloc(m.count, sizeof *m.chunks));
+    for (uint32_t i = 0; i < m.count; i++) {
+        struct image_chunk *c = &m.chunks[i];
+        c->offset = (uint64_t)i * MAX;
+        c->size = size - c->offset < MAX ? size - c->offset : MAX;
+        const struct bytes part = bytes_of(data + c->offset, c->size);
+        assert_int_equal(digest_of(&part, 1, &c->digest).code, STATUS_OK);
+    }
+    return m;
+}
+
 static void both_forms_cover_the_file_and_survive_their_lists(void **state)
 {
     uint8_t *data = noise();
@@ -70,8 +85,7 @@ static void both_forms_cover_the_file_and_survive_their_lists(void **state)
     for (size_t k = 0; k < sizeof sizes / sizeof sizes[0]; k++) {
         struct image_built b = cut(data, sizes[k]);
         digest_expect(data, sizes[k], &b.digest);
-        struct image_map fixed;
-        assert_int_equal(image_cutting_fixed(&b, &fixed, NULL).code, STATUS_OK);
+        struct image_map fixed = fixed_cut(data, sizes[k]);
         for (unsigned form = 0; form < 2; form++) {
             const struct image_map *m = form == 0 ? &b.content : &fixed;
             struct image_map again;

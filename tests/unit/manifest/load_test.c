@@ -9,7 +9,6 @@
 #include "common/manifest/web.h"
 #include "common/mem.h"
 #include "proto/codec.h"
-#include "proto/need.h"
 #include "tests/unit/config/folder.h"
 
 static const char whole[] =
@@ -310,7 +309,6 @@ static void an_image_without_a_program_is_a_job(void **state)
     struct function_spec m = parsed("name: f\nimage: report\n");
     assert_string_equal(m.runtime, "command");
     assert_true(m.command_count == 0 && spec_runs_entrypoint(&m));
-    assert_int_equal(function_spec_need(&m).version, 21);
     m = parsed("name: f\nimage: report\ncommand: [date]\n");
     assert_false(spec_runs_entrypoint(&m));
     assert_string_equal(parsed("name: f\nbuild: {steps: [{entrypoint: [date]}]}\n").runtime,

@@ -10,7 +10,6 @@
 #include "common/manifest/sizes.h"
 #include "proto/builders.h"
 #include "proto/gpu_part.h"
-#include "proto/need.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -165,22 +164,6 @@ static void stated_sizes_quotas_and_stored_revisions_do_not_follow_the_gpus(void
     assert_int_equal(spec_cpu_seen_on(&s, gpu_node(1)), 500);
 }
 
-static void an_older_agent_serves_until_the_request_proves_too_small(void **state)
-{
-    (void)state;
-    struct function_spec fresh = deployed("resources: {gpu: {count: 1}}");
-    struct function_spec grown = fresh;
-    grown.sizes_omitted &= ~(uint32_t)SIZE_MEMORY;
-    spec_sizes_clear_optional(&fresh);
-    spec_sizes_clear_optional(&grown);
-    assert_int_equal(
-        function_spec_need(&(struct function_spec){.sizes_omitted = fresh.sizes_omitted}).version,
-        1);
-    assert_int_equal(
-        function_spec_need(&(struct function_spec){.sizes_omitted = grown.sizes_omitted}).version,
-        SIZES_BY_GPUS_VERSION);
-}
-
 static void shares_and_mig_instances_are_parts_of_a_card(void **state)
 {
     (void)state;
@@ -209,7 +192,6 @@ int main(void)
         cmocka_unit_test(a_step_sees_the_cpus_for_which_it_has_memory),
         cmocka_unit_test(omitted_sizes_follow_the_gpus),
         cmocka_unit_test(stated_sizes_quotas_and_stored_revisions_do_not_follow_the_gpus),
-        cmocka_unit_test(an_older_agent_serves_until_the_request_proves_too_small),
         cmocka_unit_test(shares_and_mig_instances_are_parts_of_a_card),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -11,6 +11,7 @@ from pathlib import Path
 
 PROTO = Path(__file__).resolve().parents[3] / "proto"
 PROTOC_C = sys.argv.pop(1)
+OLDEST = 21
 LATEST = 100
 LATER = f'[(since) = {LATEST}, (feature) = "a // b"]'
 # The build does not need the package that has descriptor.proto, and protoc needs only this much of it.
@@ -26,7 +27,7 @@ class Generate(unittest.TestCase):
         self.directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.out = self.directory / "out"
         self.source = (PROTO / "skep.proto").read_text(encoding="utf-8")
-        (self.directory / "version.h").write_text(f"enum {{ VERSION_LATEST = {LATEST} }};\n")
+        (self.directory / "version.h").write_text(f"enum {{ VERSION_OLDEST = {OLDEST}, VERSION_LATEST = {LATEST} }};\n")
 
     def added(self, message: str, line: str, end: str = "\n}") -> str:
         at = self.source.index(end, self.source.index(f"message {message} {{"))
@@ -63,11 +64,14 @@ class Generate(unittest.TestCase):
                        "F(DIGEST, extra)", "L(pair, more)", f'F(DIGEST, state, extra, {LATEST}, "a // b")', f'L(state, more, {LATEST}, "a // b")')
 
     def test_a_command_gets_its_version(self) -> None:
-        self.generates(self.with_command('option (replicated) = {since: 7, feature: "x", fields: 1};'), "X(extra, Extra, EXTRA)", 'T(extra, 7, "x")')
+        self.generates(self.with_command('option (replicated) = {since: 70, feature: "x", fields: 1};'), "X(extra, Extra, EXTRA)", 'T(extra, 70, "x")')
+
+    def test_a_type_of_the_oldest_version_needs_version_1(self) -> None:
+        self.generates(self.source, 'T(command_deploy, 1, "")')
 
     def test_a_replicated_field_without_a_version_is_refused(self) -> None:
         for message in ("CommandSpawn", "State", "StateJob", "ScheduleSpec", "VulnMatch"):
-            self.refuses_field(message, "bool extra = 999;", rf"{message}.extra is replicated and has no version: add `\[\(since\)")
+            self.refuses_field(message, "bool extra = 999;", rf"a new field of {message} is replicated and has no version: add `\[\(since\)")
         self.refuses_field("Text", "repeated Pair extra = 2;", "has no version")
 
     def test_a_replicated_type_without_a_version_is_refused(self) -> None:
@@ -75,17 +79,19 @@ class Generate(unittest.TestCase):
         self.refuses(self.added("ScheduleSpec", f"repeated LogMark extra = 999 {LATER};"), "message LogMark {", "has no version")
 
     def test_a_later_nested_part_must_be_repeated(self) -> None:
-        for line in ("Pair extra = 999;", f"Pair extra = 999 {LATER};"):
-            self.refuses_field("State", line, "make it repeated")
+        self.refuses_field("State", "Pair extra = 999;", "has no version")
+        self.refuses_field("State", f"Pair extra = 999 {LATER};", "make it repeated")
 
     def test_a_wrong_version_of_a_field_is_refused(self) -> None:
-        for message, since, pattern in (("State", LATEST + 1, "raise VERSION_LATEST"), ("State", 1, "at least version 2"),
-                                        ("Lineage", 7, "at least version 8"), ("Call", 7, "remove the version")):
+        for message, since, pattern in (("State", LATEST + 1, "raise VERSION_LATEST"), ("State", OLDEST, "remove `since`"), ("Call", 70, "remove the version")):
             self.refuses_field(message, f'bool extra = 999 [(since) = {since}, (feature) = "x"];', pattern)
+        line = 'bool extra = 2 [(since) = 70, (feature) = "y"];'
+        self.refuses(self.with_command(f'option (replicated) = {{since: 70, feature: "x", fields: 1}};\n{line}'), line, "remove `since`")
 
     def test_a_wrong_option_of_a_type_is_refused(self) -> None:
         for values, pattern in ((f'since: {LATEST + 1}, feature: "x", fields: 1', "raise VERSION_LATEST"),
-                                ("since: 7, fields: 1", "add `feature"), ('since: 7, feature: "x", fields: 2', "declare field 2")):
+                                (f'since: {OLDEST}, feature: "x", fields: 1', "remove `since`"), ("since: 70, fields: 1", "cannot read"),
+                                ('since: 70, feature: "x", fields: 2', "stored data needs all")):
             line = f"option (replicated) = {{{values}}};"
             self.refuses(self.with_command(line), line, pattern)
 
@@ -99,12 +105,13 @@ class Generate(unittest.TestCase):
         self.refuses(self.added("Envelope", "Pair extra = 999;", "\n  }"), "Pair extra = 999;", "named after it")
 
     def test_an_error_of_protoc_names_the_original_line(self) -> None:
-        self.refuses_field("State", "bool extra = 1;", "already been used")
+        self.refuses_field("Call", "bool extra = 1;", "already been used")
 
     def test_only_changed_files_are_rewritten(self) -> None:
-        self.generates(self.source)
+        source = self.added("State", f"bool extra = 999 {LATER};")
+        self.generates(source)
         times = {path: path.stat().st_mtime_ns for path in self.out.iterdir()}
-        self.generates(self.source.replace("message Call {", "// A note.\nmessage Call {").replace('"stop_grace"', '"grace"'))
+        self.generates(source.replace("message Call {", "// A note.\nmessage Call {").replace("a // b", "c"))
         self.assertEqual([path.name for path in times if path.stat().st_mtime_ns != times[path]], ["skep.since.h"])
 
     def test_the_file_with_its_options_is_valid_protobuf(self) -> None:

@@ -318,7 +318,7 @@ static void command_deploy_keeps_its_bytes(void **state)
 {
     (void)state;
     struct arena a = {0};
-    const struct command c = value_command_first(&a, COMMAND_DEPLOY);
+    const struct command c = value_deploy_first(&a);
     command_is(&c, golden_command_deploy);
     arena_close(&a);
 }

@@ -117,16 +117,6 @@ static void the_header_counts_towards_a_frame(void **state)
     }
 }
 
-static void an_older_agent_never_gets_a_refused_request(void **state)
-{
-    const struct invoke v = invoke_of("user/ada", GET "a: b\nskep-caller: x\r\n\r\n", false);
-    struct buffer scratch = {0};
-    (void)state;
-    const struct bytes payload = http_caller_payload_for(HTTP_CALLER_VERSION - 1, &v, &scratch);
-    assert_null(memmem(payload.data, payload.size, "skep-caller", strlen("skep-caller")));
-    buffer_close(&scratch);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -136,7 +126,6 @@ int main(void)
         cmocka_unit_test(a_body_that_could_hide_a_request_ends_its_connection),
         cmocka_unit_test(the_runner_frames_the_chunks_of_an_upload),
         cmocka_unit_test(the_header_counts_towards_a_frame),
-        cmocka_unit_test(an_older_agent_never_gets_a_refused_request),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

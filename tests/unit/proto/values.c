@@ -1,13 +1,13 @@
 #include "tests/unit/proto/values.h"
 
 #include "common/mem.h"
-#include "proto/skep.since.h"
 #include "proto/version.h"
 
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 
-enum { ITEMS = 2 };
+enum { ITEMS = 2, LATER_FROM = 10000 };
 
 /* ---- Filling. n counts the fields, so that no two have the same value. ---- */
 
@@ -56,58 +56,78 @@ static struct id128 some_id(unsigned *n)
 #define FILL_BYTES(name) m->name = binary(a, n);
 #define FILL_ID(name) m->name = some_id(n);
 #define FILL_DIGEST(name) m->name = some_digest(n);
-#define FILL_F(kind, name) FILL_##kind(name)
+#define FILL_F(kind, name)                                                                         \
+    if ((n = counter_of(&fields, #name)) != NULL) {                                                \
+        FILL_##kind(name)                                                                          \
+    }
 #define FILL_L(type, name)                                                                         \
-    m->name = mem_must(arena_zalloc(a, ITEMS, sizeof m->name[0]));                                 \
-    m->name##_count = ITEMS;                                                                       \
-    for (size_t i = 0; i < ITEMS; i++) {                                                           \
-        unsigned uncounted = *n + (unsigned)i;                                                     \
-        fill_##type(a, is_later_list(of, #name) ? &uncounted : n, &m->name[i]);                    \
+    if ((n = counter_of(&fields, #name)) != NULL) {                                                \
+        m->name = mem_must(arena_zalloc(a, ITEMS, sizeof m->name[0]));                             \
+        m->name##_count = ITEMS;                                                                   \
+        for (size_t i = 0; i < ITEMS; i++) {                                                       \
+            fill_##type(a, n, first, &m->name[i]);                                                 \
+        }                                                                                          \
     }
 #define FILL_M(type, name)                                                                         \
-    m->name = mem_must(arena_zalloc(a, 1, sizeof *m->name));                                       \
-    fill_##type(a, n, m->name);
-/* How many values the fields have that came to a type later: they are not counted, so that what
- * follows a nested part has the values, and golden bytes, of version 1. */
+    if ((n = counter_of(&fields, #name)) != NULL) {                                                \
+        m->name = mem_must(arena_zalloc(a, 1, sizeof *m->name));                                   \
+        fill_##type(a, n, first, m->name);                                                         \
+    }
+
+/* The walk through one type. Fields that came after its golden bytes count apart, so that the
+ * others keep their values. */
+struct fields {
+    const char *type;
+    unsigned *n, later_n;
+    unsigned first_left;
+    bool first; /* Later fields get no value. */
+};
+
+/* These replicated types are in golden bytes, and had so many fields then. */
+static unsigned first_count(const char *type)
+{
+    static const struct {
+        const char *type;
+        unsigned count;
+    } rows[] = {{"function_spec", 38}, {"schedule_spec", 4},  {"command_deploy", 3},
+                {"state", 15},         {"state_function", 4}, {"state_revision", 4},
+                {"state_node", 4},     {"state_token", 5},    {"state_image", 3},
+                {"image_spec", 7},     {"state_key", 5}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        if (strcmp(rows[i].type, type) == 0) {
+            return rows[i].count;
+        }
+    }
+    return UINT_MAX;
+}
+
+/* Returns what counts the next field; NULL: it gets no value. */
+static unsigned *counter_of(struct fields *f, const char *name)
+{
+    /* All other later fields are at the end of their type. */
+    const bool inserted = strcmp(f->type, "function_spec") == 0 && strcmp(name, "server") == 0;
+    if (f->first_left == 0 || inserted) {
+        return f->first ? NULL : &f->later_n;
+    }
+    f->first_left--;
+    return f->n;
+}
+
+/* How many values the later fields of a message have. golden_test.c clears them. */
 static unsigned later_values(const char *type)
 {
-#define LATER_F(kind, of, field, since, name) {#of, #kind},
-#define LATER_L(of, field, since, name) {"", ""},
-    static const struct {
-        const char *of, *kind;
-    } rows[] = {SINCE_FIELDS(LATER_F, LATER_L)};
-    /* SINCE_FIELDS does not list the fields of messages. */
     unsigned count = strcmp(type, "instance_report") == 0 ? 12 : 0; /* from fetch_bytes on */
     count += strcmp(type, "gpu_report") == 0 ? 2 : 0;               /* graphics, fix */
     count += strcmp(type, "attempt_report") == 0 ? 1 : 0;           /* lease_us */
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        count += strcmp(rows[i].of, type) == 0 && strcmp(rows[i].kind, "BOOL") != 0;
-    }
     return count;
 }
 
-/* The values of such a list are not counted either. */
-static bool is_later_list(const char *type, const char *list)
-{
-#define LIST_F(kind, of, field, since, name)
-#define LIST_L(of, field, since, name) {#of, #field},
-    static const struct {
-        const char *of, *field;
-    } rows[] = {SINCE_FIELDS(LIST_F, LIST_L)};
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        if (strcmp(rows[i].of, type) == 0 && strcmp(rows[i].field, list) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
 #define FILLER(type, camel)                                                                        \
-    static void fill_##type(struct arena *a, unsigned *n, struct type *m)                          \
+    static void fill_##type(struct arena *a, unsigned *n, bool first, struct type *m)              \
     {                                                                                              \
         (void)a;                                                                                   \
-        const char *of = #type;                                                                    \
-        FIELDS_##type(FILL_F, FILL_L, FILL_M) *n -= later_values(of);                              \
+        struct fields fields = {#type, n, *n + LATER_FROM, first_count(#type), first};             \
+        FIELDS_##type(FILL_F, FILL_L, FILL_M) *fields.n -= later_values(#type);                    \
     }
 #define FILLER_BODY(type, camel, upper) FILLER(type, camel)
 
@@ -159,7 +179,7 @@ struct message value_message(struct arena *a, enum message_type type)
 #define ROW_CASE(ty, camel, upper)                                                                 \
     case MESSAGE_##upper:                                                                          \
         m.ty = (struct ty){0};                                                                     \
-        fill_##ty(a, &n, &m.ty);                                                                   \
+        fill_##ty(a, &n, false, &m.ty);                                                            \
         break;
         MESSAGES(ROW_CASE)
 #undef ROW_CASE
@@ -203,7 +223,7 @@ struct command value_command(struct arena *a, enum command_type type)
 #define ROW_CASE(ty, camel, upper)                                                                 \
     case upper:                                                                                    \
         c.ty = (struct ty){0};                                                                     \
-        fill_##ty(a, &n, &c.ty);                                                                   \
+        fill_##ty(a, &n, false, &c.ty);                                                            \
         break;
         COMMANDS(ROW_CASE)
 #undef ROW_CASE
@@ -221,7 +241,7 @@ struct state value_state(struct arena *a)
 {
     unsigned n = 0;
     struct state s = {0};
-    fill_state(a, &n, &s);
+    fill_state(a, &n, false, &s);
     s.cluster_version = VERSION_LATEST;
     return s;
 }
@@ -230,110 +250,26 @@ struct function_spec value_spec(struct arena *a)
 {
     unsigned n = 0;
     struct function_spec s = {0};
-    fill_function_spec(a, &n, &s);
+    fill_function_spec(a, &n, false, &s);
     return s;
 }
 
 /* ---- Of version 1 ---- */
 
-#define CLEARER_F(kind, type, field, since, name)                                                  \
-    static void clear_##type##_##field(void *part)                                                 \
-    {                                                                                              \
-        const struct type none = {0};                                                              \
-        ((struct type *)part)->field = none.field;                                                 \
-    }
-#define CLEARER_L(type, field, since, name)                                                        \
-    static void clear_##type##_##field(void *part)                                                 \
-    {                                                                                              \
-        ((struct type *)part)->field##_count = 0;                                                  \
-    }
-SINCE_FIELDS(CLEARER_F, CLEARER_L)
-
-enum part {
-#define PART(type, since, name) PART_##type,
-    SINCE_TYPES(PART)
-};
-
-static void clear_later(void *m, enum part part)
+struct command value_deploy_first(struct arena *a)
 {
-#define CLEAR_F(kind, type, field, since, name)                                                    \
-    if (part == PART_##type) {                                                                     \
-        clear_##type##_##field(m);                                                                 \
-    }
-#define CLEAR_L(type, field, since, name) CLEAR_F(, type, field, since, name)
-    SINCE_FIELDS(CLEAR_F, CLEAR_L)
-}
-
-static void clear_spec(struct function_spec *spec)
-{
-    clear_later(spec, PART_function_spec);
-    for (size_t i = 0; i < spec->schedules_count; i++) {
-        clear_later(&spec->schedules[i], PART_schedule_spec);
-    }
-}
-
-struct function_spec value_spec_first(struct arena *a)
-{
-    struct function_spec s = value_spec(a);
-    clear_spec(&s);
-    return s;
-}
-
-struct command value_command_first(struct arena *a, enum command_type type)
-{
-    struct command c = value_command(a, type);
-    switch (type) {
-#define ROW_CASE(ty, camel, upper)                                                                 \
-    case upper:                                                                                    \
-        clear_later(&c.ty, PART_##ty);                                                             \
-        break;
-        COMMANDS(ROW_CASE)
-#undef ROW_CASE
-    case COMMAND_NONE:
-    case COMMAND_TYPE_COUNT_:
-        break;
-    }
-    if (type == COMMAND_DEPLOY) {
-        clear_spec(c.command_deploy.spec);
-    }
-    if (type == COMMAND_IMAGE_PUT) {
-        clear_later(c.command_image_put.spec, PART_image_spec);
-    }
+    unsigned n = 0;
+    struct command c = {.type = COMMAND_DEPLOY, .time_ms = number(&n), .by = text(a, &n, "by")};
+    fill_command_deploy(a, &n, true, &c.command_deploy);
     return c;
 }
 
 struct state value_state_first(struct arena *a)
 {
-    struct state s = value_state(a);
-    for (size_t i = 0; i < s.functions_count; i++) {
-        for (size_t k = 0; k < s.functions[i].revisions_count; k++) {
-            clear_spec(s.functions[i].revisions[k].spec);
-            clear_later(&s.functions[i].revisions[k], PART_state_revision);
-        }
-        clear_later(&s.functions[i], PART_state_function);
-    }
-    for (size_t i = 0; i < s.nodes_count; i++) {
-        clear_later(&s.nodes[i], PART_state_node);
-    }
-    for (size_t i = 0; i < s.tokens_count; i++) {
-        clear_later(&s.tokens[i], PART_state_token);
-    }
-    for (size_t i = 0; i < s.images_count; i++) {
-        clear_later(s.images[i].spec, PART_image_spec);
-        clear_later(&s.images[i], PART_state_image);
-    }
-    for (size_t i = 0; i < s.keys_count; i++) {
-        clear_later(&s.keys[i], PART_state_key);
-    }
-    clear_later(&s, PART_state);
+    unsigned n = 0;
+    struct state s = {0};
+    fill_state(a, &n, true, &s);
     return s;
-}
-
-struct state_job value_state_job_first(struct arena *a)
-{
-    struct state_job j = value_state_job(a);
-    clear_later(&j, PART_state_job);
-    return j;
 }
 
 /* ---- Equal ---- */
@@ -388,7 +324,7 @@ struct state_job value_state_job(struct arena *a)
 {
     unsigned n = 0;
     struct state_job j = {0};
-    fill_state_job(a, &n, &j);
+    fill_state_job(a, &n, false, &j);
     return j;
 }
 

@@ -11,12 +11,10 @@ struct message value_message(struct arena *a, enum message_type type);
 struct command value_command(struct arena *a, enum command_type type);
 struct state value_state(struct arena *a);
 /* The same without what later versions than the first brought to its type. */
-struct command value_command_first(struct arena *a, enum command_type type);
+struct command value_deploy_first(struct arena *a);
 struct state value_state_first(struct arena *a);
-struct state_job value_state_job_first(struct arena *a);
 struct state_job value_state_job(struct arena *a);
 struct function_spec value_spec(struct arena *a);
-struct function_spec value_spec_first(struct arena *a);
 /* All zeros and NULL, but for nested parts that must be there. */
 struct message value_message_empty(struct arena *a, enum message_type type);
 

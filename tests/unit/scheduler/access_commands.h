@@ -10,6 +10,8 @@
 
 #include <cmocka.h>
 
+#include "proto/stored_versions.h"
+#include "proto/version.h"
 #include "scheduler/state/catalog.h"
 
 #include <stdio.h>

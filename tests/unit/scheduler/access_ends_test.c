@@ -1,6 +1,7 @@
-/* What ends with a user, a binding or a namespace, from cluster version 6 on. */
-#define ACCESS_TEST_VERSION ACCESS_VERSION
+/* What ends with a user, a binding or a namespace, from cluster version 10 on. */
+#define ACCESS_TEST_VERSION VERSION_5
 #include "common/pki/pki.h"
+#include "proto/stored_versions.h"
 #include "proto/version.h"
 #include "scheduler/core/base/parts.h"
 #include "scheduler/state/access_holders.h"
@@ -13,7 +14,7 @@
 
 static void finalize(void)
 {
-    IS(OK, AS("", CLUSTER_VERSION, cluster_version, .version = ACCESS_VERSION_HOLDERS));
+    IS(OK, AS("", CLUSTER_VERSION, cluster_version, .version = VERSION_10));
 }
 
 static int setup_finalized(void **state)

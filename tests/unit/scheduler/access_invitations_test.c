@@ -1,7 +1,8 @@
 /* Invitations and their logins in the replicated state. */
-#define ACCESS_TEST_VERSION (ACCESS_VERSION_INVITATIONS - 1)
+#define ACCESS_TEST_VERSION VERSION_20
 #include "tests/unit/scheduler/access_commands.h"
 
+#include "proto/stored_versions.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/access_invitations.h"
 #include "scheduler/state/access_reviews.h"
@@ -24,7 +25,7 @@ static struct digest hash_next(void)
 
 static void finalize(void)
 {
-    IS(OK, AS("", CLUSTER_VERSION, cluster_version, .version = ACCESS_VERSION_INVITATIONS));
+    IS(OK, AS("", CLUSTER_VERSION, cluster_version, .version = VERSION_21));
 }
 
 static int setup_finalized(void **state)
@@ -415,7 +416,7 @@ static void earlier_logins_of_one_name_never_become_one_user(void **state)
     assert_int_equal(rights("kim", "a"), 0);
 }
 
-static void an_older_client_invites_a_user_but_takes_no_name(void **state)
+static void an_earlier_invitation_creates_a_user_but_takes_no_name(void **state)
 {
     (void)state;
     IS(OK, offer_for("olga", "kim", "developer", "a", 0, false));
@@ -459,7 +460,7 @@ int main(void)
         ENFORCED(the_upgrade_completes_an_earlier_removal_and_suspension),
         ENFORCED(a_replaced_earlier_login_becomes_a_user_with_its_settings),
         ENFORCED(earlier_logins_of_one_name_never_become_one_user),
-        FINALIZED(an_older_client_invites_a_user_but_takes_no_name),
+        FINALIZED(an_earlier_invitation_creates_a_user_but_takes_no_name),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,9 +1,10 @@
 /* The reader roles, a namespace's switches and access reviews, in the replicated state. */
-#define ACCESS_TEST_VERSION 7
+#define ACCESS_TEST_VERSION VERSION_5
 #include "scheduler/state/catalog_restore.h"
 #include "tests/unit/scheduler/access_commands.h"
 
 #include "common/audit/audit_filter.h"
+#include "proto/stored_versions.h"
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/access_reviews.h"
 
@@ -13,7 +14,7 @@ static const struct access_scope space = {.text = "a"}, function = {.text = "a/f
 
 static void upgrade(void)
 {
-    IS(OK, AS("", CLUSTER_VERSION, cluster_version, .version = ACCESS_VERSION_REVIEWS));
+    IS(OK, AS("", CLUSTER_VERSION, cluster_version, .version = VERSION_10));
 }
 
 static enum status_code set(const char *by, const char *is_private, const char *gvisor)

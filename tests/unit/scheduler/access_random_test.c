@@ -12,7 +12,6 @@
 
 #include <cmocka.h>
 
-#include "proto/version.h"
 #include "scheduler/state/access_holders.h"
 #include "tests/unit/scheduler/world.h"
 
@@ -823,7 +822,6 @@ static void sequence_begin(void)
     for (unsigned role = 0; role < CUSTOM; role++) {
         m.rights[role] = access_role_find(&catalog()->access, roles[role])->rights;
     }
-    HOLDS(AS(NOBODY, CLUSTER_VERSION, cluster_version, .version = VERSION_LATEST));
     struct text roots[] = {{users[ADMIN]}};
     HOLDS(AS(NOBODY, ACCESS_FOUND, access_found, .mode = ACCESS_ENFORCE, .roots = roots,
              .roots_count = 1));

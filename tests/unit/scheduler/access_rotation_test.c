@@ -1,5 +1,5 @@
 /* Rotating API tokens. A value's hash is a number here; that of the first value of "ci" is 'c'. */
-#define ACCESS_TEST_VERSION 7
+#define ACCESS_TEST_VERSION VERSION_LATEST
 #include "scheduler/state/access_holders.h"
 #include "tests/unit/scheduler/access_commands.h"
 

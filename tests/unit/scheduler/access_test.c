@@ -1,6 +1,7 @@
 /* The replicated state of access: what each command gives, and what it refuses. */
-#define ACCESS_TEST_VERSION ACCESS_VERSION
+#define ACCESS_TEST_VERSION VERSION_LATEST
 #include "scheduler/state/isolation_policy.h"
+#include "scheduler/state/namespace_limits.h"
 #include "tests/unit/scheduler/access_commands.h"
 
 static void a_binding_holds_in_its_scope_and_until_its_end(void **state)
@@ -208,7 +209,8 @@ static void a_repeated_grant_is_one_binding(void **state)
 static void at_the_limit_bindings_that_are_over_make_room(void **state)
 {
     (void)state;
-    for (unsigned i = HASH_COUNT(catalog.access.bindings); i < ACCESS_BINDINGS_MAX; i++) {
+    const struct stored_use use = namespace_use(&catalog, STORED_BINDINGS, "a");
+    for (unsigned i = (unsigned)use.used; i < use.bound; i++) {
         char scope[32];
         (void)snprintf(scope, sizeof scope, "a/f%u", i);
         IS(OK, grant("olga", "bob", "viewer", scope, i % 2 == 0 ? 0 : HOUR_MS));
@@ -227,7 +229,10 @@ static void a_join_token_of_a_machine_ends_with_its_makers_right(void **state)
     IS(OK, change("sam", "rob", USER_SUSPEND));
     IS(DENIED, AS("s9", TOKEN_USE, token_use, .id = "1", .role = "scheduler", .name = "s9"));
     IS(OK, change("sam", "rob", USER_RESUME));
-    IS(OK, AS("s9", TOKEN_USE, token_use, .id = "1", .role = "scheduler", .name = "s9"));
+    IS(DENIED, AS("s9", TOKEN_USE, token_use, .id = "1", .role = "scheduler", .name = "s9"));
+    IS(OK, AS("rob", TOKEN_CREATE, token_create, .id = "2", .role = "scheduler", .name = "",
+              .expires_ms = now_ms + HOUR_MS));
+    IS(OK, AS("s9", TOKEN_USE, token_use, .id = "2", .role = "scheduler", .name = "s9"));
 }
 
 static void neither_schedules_nor_tokens_pass_for_people(void **state)

@@ -4,19 +4,17 @@
 
 #include "tests/unit/scheduler/gate_world.h"
 
-#include "proto/version.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
 #include "tests/unit/scheduler/durable_kit.h"
 
 #include <stdlib.h>
 
-/* As world_setup_led, in the latest cluster version, with instances that stay. */
+/* As world_setup_led, with instances that stay. */
 static inline int setup_latest(void **state)
 {
     (void)world_setup_led(state);
     struct world *w = *state;
-    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = VERSION_LATEST);
     w->spec.idle_ms = 3600000;
     world_deploy(w, "f", 3);
     world_tick(w, 0);

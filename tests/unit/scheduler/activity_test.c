@@ -29,9 +29,17 @@ static void run_using(struct world *w, struct instance_usage *usage, unsigned se
     }
 }
 
-static void use_and_reservations_are_means_for_each_subject(void **state)
+/* i1 has answered one call, and runs another, so that it keeps its CPU reserved. */
+static struct world *working(void **state)
 {
     struct world *w = warm(state);
+    user_call(w, 1, 2, "f", "", 3600000);
+    return w;
+}
+
+static void use_and_reservations_are_means_for_each_subject(void **state)
+{
+    struct world *w = working(state);
     struct instance_usage usage = {.instance = instance_n(w, 1), .memory_bytes = (uint64_t)3 * MIB};
     run_using(w, &usage, 25);
     const char *own =
@@ -398,7 +406,7 @@ static void a_copy_waits_for_a_catalog_that_is_behind(void **state)
 
 static void a_flush_divides_a_step_and_changes_no_figure(void **state)
 {
-    struct world *w = warm(state);
+    struct world *w = working(state);
     world_run(w, STEP_MS + 3000);
     end_call(w, "f", STATUS_OK, "");
     usage_flush(w->core, w->now);

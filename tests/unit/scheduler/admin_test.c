@@ -69,7 +69,7 @@ static void revoking_reaches_the_catalog_and_the_agents(void **state)
 {
     struct world *w = *state;
     user_admin(w, 7, "ca.revoke", "agent/n3", "reason", "stolen");
-    expect(w, "a1 lead term=5 -agent/n3\nu1 reply 7 OK\n");
+    expect(w, "a1 revocation agent/n3\nu1 reply 7 OK\n");
     assert_non_null(catalog_revoked_find(core_catalog(w->core), "agent", "n3"));
     user_admin(w, 8, "ca.revoke", "", NULL, NULL);
     expect(w, "u1 reply 8 INVALID name what to revoke: a certificate's serial, or role/name\n");
@@ -437,21 +437,17 @@ static void the_walls_of_a_node_are_shown(void **state)
 {
     struct world *w = *state;
     static struct text missing[] = {{.text = "landlock"}, {.text = "cgroup_io"}};
-    const struct node_register rows[] = {
-        {.walls_said = true},
-        {.walls_said = true, .walls_not_needed = missing, .walls_not_needed_count = 2},
-        {.walls_said = false}, /* an agent of before */
-    };
-    static const char *const nodes[] = {"n2", "n3", "n4"};
-    static const char *const says[] = {"walls=all ", "walls=not needed: landlock, cgroup_io ",
-                                       "walls=unknown "};
-    for (unsigned i = 0; i < 3; i++) {
-        agent_open(w, 2 + i);
-        agent_register(w, 2 + i, &rows[i]);
-        forget_lines(w);
-        user_query(w, 7 + i, "node", nodes[i]);
-        expect_records(w, says[i]);
-    }
+    user_query(w, 7, "node", "n1");
+    expect_records(w, "walls=all ");
+    agent_open(w, 2);
+    const struct command admit = {.type = COMMAND_NODE_ADMIT, .command_node_admit.name = "n2"};
+    assert_int_equal(world_apply(w, &admit).code, STATUS_OK);
+    user_query(w, 8, "node", "n2");
+    expect_records(w, "walls=unknown ");
+    agent_register(
+        w, 2, &(struct node_register){.walls_not_needed = missing, .walls_not_needed_count = 2});
+    user_query(w, 9, "node", "n2");
+    expect_records(w, "walls=not needed: landlock, cgroup_io ");
 }
 
 static void more_walls_than_are_known_are_cut(void **state)
@@ -461,8 +457,7 @@ static void more_walls_than_are_known_are_cut(void **state)
     for (size_t i = 0; i < 64; i++) {
         many[i].text = "a_wall_of_a_version_of_after_with_a_name_of_more_than_forty_bytes";
     }
-    const struct node_register r = {
-        .walls_said = true, .walls_not_needed = many, .walls_not_needed_count = 64};
+    const struct node_register r = {.walls_not_needed = many, .walls_not_needed_count = 64};
     agent_open(w, 2);
     agent_register(w, 2, &r);
     forget_lines(w);

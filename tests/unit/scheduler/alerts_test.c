@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "proto/version.h"
+#include "proto/stored_versions.h"
 #include "scheduler/core/model/alerts.h"
 #include "scheduler/core/model/function_alerts.h"
 #include "scheduler/state/settings.h"
@@ -213,10 +213,6 @@ static void unplaceable_add(struct world *w, const char *space, unsigned count)
 static void a_namespace_hides_no_alert_of_another(void **state)
 {
     struct world *w = *state;
-    const struct command version = {.type = COMMAND_CLUSTER_VERSION,
-                                    .by = "",
-                                    .command_cluster_version = {.version = VERSION_LATEST}};
-    assert_int_equal(world_apply(w, &version).code, STATUS_OK);
     unplaceable_add(w, "shop", ALERTS_OF_KIND_MAX + 5);
     unplaceable_add(w, "bank", 3);
     expect_listed(w, "never_fits/bank/g2", "5 more alerts of kind never_fits are not listed");
@@ -307,7 +303,7 @@ static void what_can_never_fit_is_one_at_once(void **state)
 static void what_waits_for_room_is_one_after_a_while(void **state)
 {
     struct world *w = *state;
-    w->spec.cpu_millis = WORLD_CPU;
+    w->spec.memory_bytes = WORLD_MEMORY;
     w->spec.scale_min = 2;
     deploy_with(w, 0);
     run(w, 1500);
@@ -394,9 +390,6 @@ static void dead_letters_are_one_until_they_are_gone(void **state)
 static void a_hold_is_one(void **state)
 {
     struct world *w = *state;
-    const struct command c = {
-        .type = COMMAND_CLUSTER_VERSION, .by = "", .command_cluster_version = {.version = 3}};
-    assert_int_equal(world_apply(w, &c).code, STATUS_OK);
     admin(w, "setting.set", HOLD_SETTING, "value", "a fire");
     expect_listed(w, "work_held/cluster", "held: a fire command=skep setting set work.hold \"\"");
     admin(w, "setting.set", HOLD_SETTING, "value", "");
@@ -421,13 +414,16 @@ static void a_clock_that_is_not_followed_is_one(void **state)
 static void a_member_that_is_away_and_an_open_upgrade_are(void **state)
 {
     struct world *w = *state;
-    struct core_member members[] = {{"s1", "0.2", 2, true}, {"s2", "0.1", 1, false}};
+    world_replay_as(w, VERSION_21);
+    struct core_member members[] = {{"s1", "0.4", VERSION_22, true},
+                                    {"s2", "0.3", VERSION_21, false}};
     core_members(w->core, w->now, members, 2);
-    expect_listed(w, "upgrade_open/cluster", "cluster version 1, 2 is possible: upgrade scheduler");
+    expect_listed(w, "upgrade_open/cluster",
+                  "cluster version 21, 22 is possible: upgrade scheduler");
     assert_false(listed(w, "scheduler_away"));
     run(w, HALF_MINUTE_MS);
     assert_true(listed(w, "scheduler_away/s2"));
-    members[1] = (struct core_member){"s2", "0.2", 2, true};
+    members[1] = (struct core_member){"s2", "0.4", VERSION_22, true};
     core_members(w->core, w->now, members, 2);
     user_admin(w, 8, "cluster.finalize", "", NULL, NULL);
     expect_none(w);

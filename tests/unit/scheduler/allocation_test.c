@@ -202,7 +202,7 @@ static void siblings_of_unequal_shapes_and_a_stranger_come_to_rest(void **state)
     struct load *small = ADD("a/small", .cpu = 70, .max = 3, .backlog = 20),
                 *wide = ADD("a/wide", .cpu = 70, .memory = 190, .max = 2, .backlog = 20),
                 *other = ADD("b/other", .cpu = 70, .max = 7, .backlog = 20);
-    ADD("c/fixed", .cpu = 230, .priority = 9, .min = 1);
+    ADD("c/fixed", .cpu = 230, .priority = 9, .ms = LONG_MS, .backlog = 1);
     workload_run(l, 10000);
     const uint32_t starts = small->starts + wide->starts + other->starts;
     workload_run(l, 20000);
@@ -215,9 +215,9 @@ static void siblings_of_unequal_shapes_and_a_stranger_come_to_rest(void **state)
 static void scaling_min_is_cut_to_the_share_of_its_namespace(void **state)
 {
     struct workload *l = *state;
-    struct load *warm = ADD("warm/a", .cpu = 100, .min = 100);
+    struct load *warm = ADD("warm/a", .cpu = 100, .memory = 100, .min = 100);
     workload_run(l, 500);
-    struct load *other = ADD("other/a", .cpu = 100, .backlog = 20);
+    struct load *other = ADD("other/a", .cpu = 100, .memory = 100, .backlog = 20);
     workload_run(l, 5000);
     assert_int_equal(HELD(warm), 5);
     assert_int_equal(HELD(other), 5);
@@ -327,11 +327,11 @@ static void reclaim_after_interrupts_only_other_namespaces_above_their_share(voi
 static void a_function_is_not_starved_by_the_share_of_its_namespace(void **state)
 {
     struct workload *l = *state;
-    struct load *one = ADD("a/one", .cpu = 250, .min = 1),
-                *two = ADD("a/two", .cpu = 250, .min = 1);
+    struct load *one = ADD("a/one", .cpu = 250, .memory = 250, .min = 1),
+                *two = ADD("a/two", .cpu = 250, .memory = 250, .min = 1);
     workload_run(l, 200);
-    ADD("b/batch", .cpu = 250, .backlog = 10);
-    struct load *late = ADD("a/late", .cpu = 250);
+    ADD("b/batch", .cpu = 250, .memory = 250, .backlog = 10);
+    struct load *late = ADD("a/late", .cpu = 250, .memory = 250);
     workload_run(l, 1000);
     workload_spawn(l, late);
     workload_run(l, 59000);
@@ -344,16 +344,17 @@ static void a_function_is_not_starved_by_the_share_of_its_namespace(void **state
 static void a_large_and_a_small_function_that_starve_both_get_a_turn(void **state)
 {
     struct workload *l = *state;
-    ADD("a/one", .cpu = 250, .min = 1);
-    ADD("a/two", .cpu = 250, .min = 1);
-    ADD("b/slow", .cpu = 250, .ms = 8000, .max = 2, .backlog = 10);
+    ADD("a/one", .cpu = 250, .memory = 250, .min = 1);
+    ADD("a/two", .cpu = 250, .memory = 250, .min = 1);
+    ADD("b/slow", .cpu = 250, .memory = 250, .ms = 8000, .max = 2, .backlog = 10);
     workload_run(l, 1000);
     agent_up(l->world, 2);
-    ADD("a/three", .cpu = 250, .min = 1);
-    ADD("a/four", .cpu = 250, .min = 1);
-    ADD("b/long", .cpu = 250, .ms = LONG_MS, .backlog = 1);
-    ADD("b/fast", .cpu = 250, .max = 1, .backlog = 10);
-    struct load *large = ADD("a/large", .cpu = 500), *small = ADD("a/small", .cpu = 250);
+    ADD("a/three", .cpu = 250, .memory = 250, .min = 1);
+    ADD("a/four", .cpu = 250, .memory = 250, .min = 1);
+    ADD("b/long", .cpu = 250, .memory = 250, .ms = LONG_MS, .backlog = 1);
+    ADD("b/fast", .cpu = 250, .memory = 250, .max = 1, .backlog = 10);
+    struct load *large = ADD("a/large", .cpu = 500, .memory = 500),
+                *small = ADD("a/small", .cpu = 250, .memory = 250);
     workload_run(l, 4000);
     workload_spawn(l, large);
     workload_run(l, 500);
@@ -397,29 +398,14 @@ static void short_calls_use_a_granted_quota_until_the_claimant_has_a_node(void *
     assert_int_equal(workload_interrupted(l), 0);
 }
 
-static void the_settings_need_version_7(void **state)
-{
-    struct world *w = *state;
-    const struct command raise = {
-        .type = COMMAND_CLUSTER_VERSION, .by = "", .command_cluster_version = {.version = 6}};
-    assert_int_equal(world_apply(w, &raise).code, STATUS_OK);
-    static const char *const keys[] = {"namespace.a.weight", "namespace.a.cpu", "namespace.a.gpus",
-                                       "namespace.a.memory", "placement.reclaim_after"};
-    for (size_t k = 0; k < 5; k++) {
-        user_admin(w, 1, "setting.set", keys[k], "value", k < 4 ? "2" : "2s");
-        assert_non_null(strstr(w->text, "version 7"));
-        forget_lines(w);
-    }
-}
-
 /* ---- Deploys and drains ---- */
 
 static void a_broken_revision_costs_one_old_instance_at_most(void **state)
 {
     struct workload *l = *state;
-    struct load *api = ADD("api", .cpu = 250, .min = 3);
+    struct load *api = ADD("api", .cpu = 250, .memory = 250, .min = 3);
     workload_run(l, 500);
-    struct load *batch = ADD("batch", .cpu = 250, .ms = LONG_MS, .backlog = 10);
+    struct load *batch = ADD("batch", .cpu = 250, .memory = 250, .ms = LONG_MS, .backlog = 10);
     workload_run(l, 500);
     api->broken = true;
     workload_deploy(l, api);
@@ -622,10 +608,10 @@ static void why_hides_the_functions_of_other_namespaces(void **state)
 static void why_says_what_keeps_each_instance(void **state)
 {
     struct workload *l = *state;
-    ADD("high", .cpu = 250, .priority = 9, .min = 1);
-    ADD("equal", .cpu = 250, .ms = LONG_MS, .backlog = 1);
+    ADD("high", .cpu = 250, .memory = 250, .priority = 9, .min = 1);
+    ADD("equal", .cpu = 250, .memory = 250, .ms = LONG_MS, .backlog = 1);
     workload_run(l, 500);
-    ADD("batch", .cpu = 250, .backlog = 10);
+    ADD("batch", .cpu = 250, .memory = 250, .backlog = 10);
     workload_run(l, 2000);
     ask(l, "why", "batch");
     expect_records(l->world, "it evicts no instance: 2 are its own; 1 is of a higher priority; 1 "
@@ -676,8 +662,6 @@ int main(void)
         LOADED(a_large_and_a_small_function_that_starve_both_get_a_turn),
         LOADED(a_small_function_does_not_pay_for_a_large_one_of_its_namespace),
         LOADED(short_calls_use_a_granted_quota_until_the_claimant_has_a_node),
-        cmocka_unit_test_setup_teardown(the_settings_need_version_7, world_setup_led,
-                                        world_teardown),
         LOADED(a_broken_revision_costs_one_old_instance_at_most),
         LOADED(a_deploy_evicts_the_old_instance_that_is_idle_first),
         LOADED(a_deploy_takes_its_surge_from_a_backlog),

@@ -1,7 +1,6 @@
 /* Applications as users list, read and delete them. olga owns the namespace a. */
 #include "tests/unit/scheduler/gate_world.h"
 
-#include "proto/version.h"
 #include "proto/volume_command.h"
 #include "scheduler/core/model/applications.h"
 
@@ -64,7 +63,6 @@ static int setup_shop(void **state)
     w = *state;
     revision = 0;
     world_tick(w, 10);
-    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = VERSION_LATEST);
     ALICE_DOES(w, NAMESPACE_PUT, namespace_put, .name = "a", .owner = "olga");
     person_open(w, DORA, "dora");
     deploy("a/page", "shop", "");

@@ -8,7 +8,6 @@
 #include <cmocka.h>
 
 #include "proto/nested.h"
-#include "proto/version.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
@@ -245,10 +244,6 @@ static int setup(void **state)
     void *world = NULL;
     (void)world_setup_led(&world);
     struct world *w = a->world = world;
-    const struct command cmd = {.type = COMMAND_CLUSTER_VERSION,
-                                .by = "user/alice",
-                                .command_cluster_version = {VERSION_LATEST}};
-    assert_int_equal(world_apply(w, &cmd).code, STATUS_OK);
     w->unnamed = true;
     w->spec.memory_bytes = 1;
     w->spec.cpu_millis = 10;

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "proto/need.h"
+#include "proto/version.h"
 #include "scheduler/core/model/architecture_choice.h"
 #include "scheduler/state/catalog_restore.h"
 #include "scheduler/state/settings.h"
@@ -22,18 +23,10 @@
 #define X86_64_REFUSED                                                                             \
     "reply 0 CONFLICT the agent is x86-64, but the cluster is arm64; use an arm64" REMEDY
 
-static void version_raise(struct world *w, uint32_t version)
-{
-    const struct command cmd = {
-        .type = COMMAND_CLUSTER_VERSION, .by = "", .command_cluster_version.version = version};
-    assert_int_equal(world_apply(w, &cmd).code, STATUS_OK);
-}
-
-static struct world *cluster_new(void **state, const struct architecture *leader, uint32_t version)
+static struct world *cluster_new(void **state, const struct architecture *leader)
 {
     struct world *w = world_new(&(struct core_config){.architecture = leader});
     *state = w;
-    version_raise(w, version);
     world_lead(w, WORLD_TERM);
     user_open(w, 1);
     return w;
@@ -90,21 +83,21 @@ static void deploy_submit(struct world *w, enum status_code *result)
 
 static void a_first_arm64_agent_decides_whatever_the_leader_is(void **state)
 {
-    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64, ARCHITECTURE_VERSION);
+    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64);
     arrive(w, 1, "arm64");
     expect(w, "a1 lead term=5 ask\n");
     setting_is(w, "arm64");
     register_as(w, 1, "arm64");
     assert_true(is_admitted(w, "n1"));
 
-    arrive(w, 2, ""); /* an agent of an earlier release */
+    arrive(w, 2, "x86-64");
     expect(w, "a2 " X86_64_REFUSED);
     assert_false(is_admitted(w, "n2"));
 }
 
 static void a_first_x86_64_agent_decides_without_a_setting(void **state)
 {
-    struct world *w = cluster_new(state, &ARCHITECTURE_ARM64, ARCHITECTURE_VERSION);
+    struct world *w = cluster_new(state, &ARCHITECTURE_ARM64);
     w->hold = true;
     arrive(w, 1, "x86-64");
     arrive(w, 2, "arm64");
@@ -117,7 +110,7 @@ static void a_first_x86_64_agent_decides_without_a_setting(void **state)
 
 static void agents_wait_while_the_choice_is_in_flight(void **state)
 {
-    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64, ARCHITECTURE_VERSION);
+    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64);
     w->hold = true;
     arrive(w, 1, "arm64");
     arrive(w, 2, "x86-64");
@@ -131,7 +124,7 @@ static void agents_wait_while_the_choice_is_in_flight(void **state)
 
 static void a_choice_that_was_not_proposed_is_made_again(void **state)
 {
-    struct world *w = cluster_new(state, &ARCHITECTURE_ARM64, ARCHITECTURE_VERSION);
+    struct world *w = cluster_new(state, &ARCHITECTURE_ARM64);
     enum status_code result;
     w->propose_code = STATUS_LIMIT;
     deploy_submit(w, &result);
@@ -146,7 +139,7 @@ static void a_choice_that_was_not_proposed_is_made_again(void **state)
 
 static void the_leader_decides_if_a_function_comes_first(void **state)
 {
-    struct world *w = cluster_new(state, &ARCHITECTURE_ARM64, ARCHITECTURE_VERSION);
+    struct world *w = cluster_new(state, &ARCHITECTURE_ARM64);
     enum status_code result;
     assert_ptr_equal(architecture_choice_get(w->core), &ARCHITECTURE_ARM64);
     deploy_submit(w, &result);
@@ -157,7 +150,7 @@ static void the_leader_decides_if_a_function_comes_first(void **state)
 
 static void a_deploy_does_not_follow_a_change_in_flight(void **state)
 {
-    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64, ARCHITECTURE_VERSION);
+    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64);
     const struct command change = {
         .type = COMMAND_SETTING,
         .by = "",
@@ -178,7 +171,7 @@ static void a_deploy_does_not_follow_a_change_in_flight(void **state)
 
 static void a_failed_first_deploy_decides_nothing(void **state)
 {
-    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64, ARCHITECTURE_VERSION);
+    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64);
     enum status_code result;
     w->propose_code = STATUS_LIMIT;
     deploy_submit(w, &result);
@@ -191,7 +184,7 @@ static void a_failed_first_deploy_decides_nothing(void **state)
 
 static void a_choice_lasts_while_its_deploy_is_in_flight(void **state)
 {
-    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64, ARCHITECTURE_VERSION);
+    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64);
     enum status_code result;
     w->hold = true;
     deploy_submit(w, &result);
@@ -202,7 +195,7 @@ static void a_choice_lasts_while_its_deploy_is_in_flight(void **state)
 
 static void a_choice_lasts_until_the_only_node_is_removed(void **state)
 {
-    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64, ARCHITECTURE_VERSION);
+    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64);
     w->propose_code = STATUS_LIMIT; /* The node registers, but is not yet in the catalog. */
     arrive(w, 1, "x86-64");
     w->propose_code = STATUS_OK;
@@ -224,23 +217,9 @@ static void a_choice_lasts_until_the_only_node_is_removed(void **state)
     setting_is(w, "arm64");
 }
 
-static void an_older_cluster_is_x86_64(void **state)
-{
-    struct world *w = cluster_new(state, &ARCHITECTURE_ARM64, ARCHITECTURE_VERSION - 1);
-    arrive(w, 1, "arm64");
-    expect(w, "a1 " ARM64_REFUSED);
-    const struct command cmd = {.type = COMMAND_SETTING,
-                                .command_setting = {.key = ARCHITECTURE_SETTING, .value = "arm64"}};
-    assert_int_equal(command_need(&cmd).version, ARCHITECTURE_VERSION);
-
-    version_raise(w, ARCHITECTURE_VERSION);
-    agent_heartbeat(w, 1, 7);
-    expect(w, "a1 lead term=5 ask\n");
-}
-
 static void a_refused_agent_is_explained_and_not_asked_again(void **state)
 {
-    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64, ARCHITECTURE_VERSION);
+    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64);
     assert_int_equal(set(w, "arm64").code, STATUS_OK);
     arrive(w, 1, "x86-64");
     forget_lines(w);
@@ -265,7 +244,7 @@ static void a_refused_agent_is_explained_and_not_asked_again(void **state)
 
 static void an_unknown_architecture_is_refused_and_decides_nothing(void **state)
 {
-    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64, ARCHITECTURE_VERSION);
+    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64);
     arrive(w, 1, "riscv64");
     assert_non_null(strstr(w->text, "CONFLICT the agent is of an unknown architecture"));
     arrive(w, 2, "arm64");
@@ -274,7 +253,7 @@ static void an_unknown_architecture_is_refused_and_decides_nothing(void **state)
 
 static void the_setting_changes_only_in_an_empty_cluster(void **state)
 {
-    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64, ARCHITECTURE_VERSION);
+    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64);
     assert_int_equal(setting_check(ARCHITECTURE_SETTING, "aarch64", NULL).code, STATUS_INVALID);
     assert_int_equal(set(w, "arm64").code, STATUS_OK);
     assert_int_equal(set(w, "").code, STATUS_OK);
@@ -298,7 +277,7 @@ static const struct architecture *restored_into(const struct world *w, const cha
 {
     struct arena a = {0};
     struct state backup;
-    struct catalog c = {.cluster_version = ARCHITECTURE_VERSION};
+    struct catalog c = {.cluster_version = VERSION_LATEST};
     const struct command setting = {
         .type = COMMAND_SETTING,
         .by = "",
@@ -315,7 +294,7 @@ static const struct architecture *restored_into(const struct world *w, const cha
 
 static void a_backup_of_arm64_needs_a_cluster_of_arm64(void **state)
 {
-    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64, ARCHITECTURE_VERSION);
+    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64);
     assert_int_equal(set(w, "arm64").code, STATUS_OK);
     assert_ptr_equal(restored_into(w, "x86-64"), &ARCHITECTURE_X86_64); /* It has no programs. */
     world_deploy(w, "f", 1);
@@ -326,7 +305,7 @@ static void a_backup_of_arm64_needs_a_cluster_of_arm64(void **state)
 
 static void a_backup_without_the_setting_is_of_x86_64(void **state)
 {
-    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64, ARCHITECTURE_VERSION);
+    struct world *w = cluster_new(state, &ARCHITECTURE_X86_64);
     world_deploy(w, "f", 1);
     assert_null(restored_into(w, "arm64"));
     assert_ptr_equal(restored_into(w, ""), &ARCHITECTURE_X86_64);
@@ -346,7 +325,6 @@ int main(void)
         TEST(a_failed_first_deploy_decides_nothing),
         TEST(a_choice_lasts_while_its_deploy_is_in_flight),
         TEST(a_choice_lasts_until_the_only_node_is_removed),
-        TEST(an_older_cluster_is_x86_64),
         TEST(a_refused_agent_is_explained_and_not_asked_again),
         TEST(an_unknown_architecture_is_refused_and_decides_nothing),
         TEST(the_setting_changes_only_in_an_empty_cluster),

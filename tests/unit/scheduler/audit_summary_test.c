@@ -30,14 +30,6 @@ static size_t times(const struct world *w, const char *text)
     return count;
 }
 
-static struct world *of_version(void **state, uint32_t version)
-{
-    const struct command c = {
-        .type = COMMAND_CLUSTER_VERSION, .by = "", .command_cluster_version = {.version = version}};
-    assert_int_equal(world_apply(*state, &c).code, STATUS_OK);
-    return *state;
-}
-
 /* The second tick proposes what the first has queued. */
 static void pass(struct world *w, uint64_t ms)
 {
@@ -54,7 +46,7 @@ static void summary_ask(struct world *w)
 
 static void a_leader_writes_one_soon_and_then_daily(void **state)
 {
-    struct world *w = of_version(state, AUDIT_SUMMARY_VERSION);
+    struct world *w = *state;
     pass(w, AUDIT_SUMMARY_FIRST_MS / 2);
     assert_int_equal(times(w, ISOLATION), 0);
     pass(w, AUDIT_SUMMARY_FIRST_MS / 2);
@@ -70,18 +62,9 @@ static void a_leader_writes_one_soon_and_then_daily(void **state)
     assert_int_equal(times(w, ISOLATION), 3);
 }
 
-static void none_is_written_until_the_upgrade_is_finalized(void **state)
-{
-    struct world *w = of_version(state, AUDIT_SUMMARY_VERSION - 1);
-    pass(w, AUDIT_SUMMARY_EVERY_MS);
-    assert_int_equal(times(w, ISOLATION), 0);
-    pass(of_version(state, AUDIT_SUMMARY_VERSION), 0);
-    assert_int_equal(times(w, ISOLATION), 1);
-}
-
 static void users_get_one_a_minute(void **state)
 {
-    struct world *w = of_version(state, AUDIT_SUMMARY_VERSION);
+    struct world *w = *state;
     summary_ask(w);
     pass(w, AUDIT_SUMMARY_GAP_MS_MIN - 1);
     summary_ask(w);
@@ -93,7 +76,7 @@ static void users_get_one_a_minute(void **state)
 
 static void an_alert_that_has_ended_is_recorded_once(void **state)
 {
-    struct world *w = of_version(state, AUDIT_SUMMARY_VERSION);
+    struct world *w = *state;
     user_admin(w, 7, "setting.set", HOLD_SETTING, "value", "a fire");
     pass(w, 2000);
     user_admin(w, 7, "setting.set", HOLD_SETTING, "value", "");
@@ -106,7 +89,7 @@ static void an_alert_that_has_ended_is_recorded_once(void **state)
 
 static void a_failed_check_is_recorded_though_the_next_round_passes(void **state)
 {
-    struct world *w = of_version(state, AUDIT_SUMMARY_VERSION);
+    struct world *w = *state;
     struct isolation_result result = {
         .check = "raw-socket", .verdict = ISOLATION_BREACHED, .detail = "it opened"};
     struct message m = {
@@ -132,7 +115,7 @@ static void a_failed_check_is_recorded_though_the_next_round_passes(void **state
 
 static void backups_are_absent_stored_or_overdue(void **state)
 {
-    struct world *w = of_version(state, AUDIT_SUMMARY_VERSION);
+    struct world *w = *state;
     summary_ask(w);
     assert_int_equal(times(w, "scheduled=no newest=none\",\"code\":\"NOT_FOUND\""), 1);
     const struct backup_report stored = {.every_ms = AUDIT_SUMMARY_EVERY_MS,
@@ -148,7 +131,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         LED(a_leader_writes_one_soon_and_then_daily),
-        LED(none_is_written_until_the_upgrade_is_finalized),
         LED(users_get_one_a_minute),
         LED(an_alert_that_has_ended_is_recorded_once),
         LED(a_failed_check_is_recorded_though_the_next_round_passes),

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "common/hex.h"
+#include "proto/stored_versions.h"
 #include "scheduler/core/access/audit.h"
 #include "scheduler/state/audit_rows.h"
 #include "scheduler/state/settings.h"
@@ -16,17 +17,10 @@
 #include <stdio.h>
 #include <string.h>
 
-static struct world *of_version_5(void **state)
-{
-    apply(*state, (struct command){.type = COMMAND_CLUSTER_VERSION,
-                                   .command_cluster_version = {.version = AUDIT_VERSION}});
-    return *state;
-}
-
 /* Both users are roots, and user 1 has spawned v1, which was canceled. */
 static struct world *in_mode(void **state, enum access_mode mode)
 {
-    struct world *w = of_version_5(state);
+    struct world *w = *state;
     struct text roots[] = {{"user1"}, {"user2"}};
     apply(w, (struct command){
                  .type = COMMAND_ACCESS_FOUND,
@@ -62,22 +56,19 @@ static void proposal_fails(struct world *w, enum status_code code)
 
 static void nothing_is_recorded_before_version_5(void **state)
 {
-    struct world *w = *state;
-    const struct message m = {.type = MESSAGE_BACKUP_GET};
-    audit_note(w->core, w->now, "user/user1", "isolation.run", "", STATUS_OK);
-    audit_count(w->core, "user/user1", "call", "f", STATUS_OK);
-    assert_true(audit_read(w->core, w->now, 1, &m,
-                           &(struct audit_entry){.action = "backup_get", .object = ""}));
-    audit_flush(w->core, w->now);
-    assert_int_equal(w->pending_count, 0);
-    of_version_5(state);
+    (void)world_teardown(state);
+    struct world *w = *state = world_new_empty(&(struct core_config){0});
+    world_deploy(w, "f", 1);
+    assert_int_equal(chain(w)->number, 0);
+    world_raise(w, VERSION_5);
     assert_int_equal(chain(w)->number, 1);
     assert_int_equal(times(w, "\"action\":\"cluster.finalize\",\"object\":\"5\""), 1);
 }
 
-static void a_change_is_recorded_with_its_outcome(void **state)
+static void a_log_of_version_5_records_each_change_with_its_outcome(void **state)
 {
-    struct world *w = of_version_5(state);
+    struct world *w = *state;
+    world_replay_as(w, VERSION_5);
     user_admin(w, 7, "function.delete", "f", NULL, NULL);
     user_admin(w, 8, "setting.set", HOLD_SETTING, "value", "a free text");
     const struct command again = {.type = COMMAND_FUNCTION_DELETE,
@@ -126,7 +117,7 @@ static void only_these_texts_of_commands_reach_a_record(void **state)
         "saved", "saved_name", "saved_by", "saved_from", "subdirectory", "evict_space",
         "lease", "revision",   "ports"};
     struct arena a = {0};
-    struct catalog c = {.cluster_version = AUDIT_VERSION};
+    struct catalog c = {.cluster_version = VERSION_5};
     (void)state;
     for (int type = COMMAND_NONE + 1; type < COMMAND_TYPE_COUNT_; type++) {
         const struct command cmd = value_command(&a, (enum command_type)type);
@@ -164,12 +155,14 @@ static void only_these_texts_of_commands_reach_a_record(void **state)
 
 static void no_hash_of_a_token_reaches_a_record(void **state)
 {
-    struct world *w = of_version_5(state);
+    struct world *w = *state;
     struct arena a = {0};
     const struct command token = value_command(&a, COMMAND_API_TOKEN_PUT);
     char hash[DIGEST_STRING_BYTES];
     hex_format(bytes_of(token.command_api_token_put.hash.v, 4), hash);
     (void)world_apply(w, &token);
+    audit_flush(w->core, w->now);
+    world_commit(w);
     assert_int_equal(times(w, "api_token.create"), 1);
     assert_int_equal(times(w, hash), 0);
     arena_close(&a);
@@ -291,16 +284,17 @@ static void without_a_leader_only_who_may_gets_a_stale_backup(void **state)
 
 static void calls_and_spawns_are_one_record_a_minute(void **state)
 {
-    struct world *w = of_version_5(state);
+    struct world *w = *state;
+    const uint64_t before = chain(w)->number;
     const struct spawn later = {.delay_ms = 600000};
     for (uint64_t i = 1; i <= 3; i++) {
         audit_count(w->core, "user/user1", "call", "f", STATUS_OK);
         user_spawn(w, 2, i, &later);
     }
     world_run(w, AUDIT_COUNT_MS);
-    assert_int_equal(chain(w)->number, 1);
+    assert_int_equal(chain(w)->number, before);
     world_run(w, 100);
-    assert_int_equal(chain(w)->number, 3);
+    assert_int_equal(chain(w)->number, before + 2);
     assert_int_equal(times(w,
                            "\"who\":\"user/user2\",\"serial\":\"\",\"address\":\"\",\"action\":"
                            "\"spawn\",\"object\":\"f\",\"detail\":\"since=2023-11-14T22:13:20Z\""),
@@ -310,7 +304,8 @@ static void calls_and_spawns_are_one_record_a_minute(void **state)
 
 static void made_up_names_fill_no_disk(void **state)
 {
-    struct world *w = of_version_5(state);
+    struct world *w = *state;
+    const uint64_t before = chain(w)->number;
     for (unsigned i = 0; i < AUDIT_REFUSED_OBJECTS_MAX + 100; i++) {
         char name[16];
         (void)snprintf(name, sizeof name, "f%u", i);
@@ -319,14 +314,14 @@ static void made_up_names_fill_no_disk(void **state)
     }
     audit_flush(w->core, w->now);
     world_commit(w);
-    assert_int_equal(chain(w)->number, 1 + 2 * (AUDIT_REFUSED_OBJECTS_MAX + 1));
+    assert_int_equal(chain(w)->number, before + 2 * (AUDIT_REFUSED_OBJECTS_MAX + 1));
     assert_int_equal(times(w, "\"object\":\"*\""), 2);
     assert_int_equal(times(w, "\"count\":100}"), 2);
 }
 
 static void nothing_is_lost_beyond_the_table_of_counts(void **state)
 {
-    struct world *w = of_version_5(state);
+    struct world *w = *state;
     enum { USERS = 2 * AUDIT_COUNTS_MAX + 10 };
     for (unsigned i = 0; i < USERS; i++) {
         char who[16];
@@ -349,7 +344,7 @@ static void nothing_is_lost_beyond_the_table_of_counts(void **state)
 
 static void a_note_that_is_not_committed_goes_to_the_next_leader(void **state)
 {
-    struct world *w = of_version_5(state);
+    struct world *w = *state;
     struct arena a = {0};
     struct audit_entry *entries;
     audit_note(w->core, w->now, "user/user1", "cluster.transfer", "s2", STATUS_OK);
@@ -366,11 +361,9 @@ static void a_note_that_is_not_committed_goes_to_the_next_leader(void **state)
 
 /* ---- Scopes and floods ---- */
 
-static struct world *of_version_6(void **state)
+static struct world *enforced(void **state)
 {
     struct world *w = in_mode(state, ACCESS_ENFORCE);
-    apply(w, (struct command){.type = COMMAND_CLUSTER_VERSION,
-                              .command_cluster_version = {.version = AUDIT_VERSION_SCOPES}});
     audit_flush(w->core, w->now);
     world_commit(w);
     return w;
@@ -396,10 +389,10 @@ static void token_put(struct world *w, const char *name, uint8_t hash, const cha
 
 static void a_record_names_the_scope_of_what_it_ends(void **state)
 {
-    struct world *w = of_version_6(state);
-    assert_int_equal(times(w, "in=default/f"), 0); /* The cancel in version 5. */
+    struct world *w = enforced(state);
+    assert_int_equal(times(w, "in=default/f"), 1); /* The cancel. */
     user_on_invocation(w, 9, "dead.purge", 1);
-    assert_int_equal(times(w, "\"detail\":\"in=default/f\",\"code\":\"OK"), 1);
+    assert_int_equal(times(w, "\"detail\":\"in=default/f\",\"code\":\"OK"), 2);
     apply(w, (struct command){
                  .type = COMMAND_BINDING_PUT,
                  .command_binding_put = {
@@ -429,7 +422,7 @@ static void commands_that_change_nothing_are_counted(void **state)
                                           "dead.purge",        "function.delete",
                                           "secret.delete",     "function.rollback"};
     enum { ACTIONS = sizeof actions / sizeof actions[0], TRIES = 108 };
-    struct world *w = of_version_6(state);
+    struct world *w = enforced(state);
     uint64_t before = chain(w)->number;
     for (unsigned i = 0; i < ACTIONS * TRIES; i++) {
         char id[ID_STRING_BYTES];
@@ -455,7 +448,7 @@ static void commands_that_change_nothing_are_counted(void **state)
 
 static void repeated_reads_and_notes_are_counted(void **state)
 {
-    struct world *w = of_version_6(state);
+    struct world *w = enforced(state);
     uint64_t before = chain(w)->number;
     for (unsigned i = 1; i <= AUDIT_REPEATS_MAX + 100; i++) {
         char name[16];
@@ -477,7 +470,7 @@ static void repeated_reads_and_notes_are_counted(void **state)
 
 static void a_read_is_no_repeat_of_reads_that_were_not_recorded(void **state)
 {
-    struct world *w = of_version_6(state);
+    struct world *w = enforced(state);
     w->propose_code = STATUS_LIMIT;
     for (unsigned i = 1; i <= AUDIT_REPEATS_MAX; i++) {
         assert_false(admits(w, 2, i));
@@ -490,7 +483,7 @@ static void a_read_is_no_repeat_of_reads_that_were_not_recorded(void **state)
 
 static void a_full_share_of_the_queue_stops_no_other_reader(void **state)
 {
-    struct world *w = of_version_6(state);
+    struct world *w = enforced(state);
     const struct message get = {.type = MESSAGE_BACKUP_GET, .request = 5};
     for (uint64_t i = 0; i <= AUDIT_QUEUED_MAX; i++) {
         assert_false(admits(w, 2, 9));
@@ -502,7 +495,7 @@ static void a_full_share_of_the_queue_stops_no_other_reader(void **state)
 
 static void the_tokens_of_a_namespace_share_its_counts(void **state)
 {
-    struct world *w = of_version_6(state);
+    struct world *w = enforced(state);
     for (unsigned i = 0; i < 3 * AUDIT_COUNTS_MAX; i++) {
         char text[32], action[16];
         (void)snprintf(text, sizeof text, "user/token.t%u", i % 4);
@@ -531,7 +524,7 @@ static void the_tokens_of_a_namespace_share_its_counts(void **state)
 static void only_a_long_run_of_changes_is_counted_while_the_files_fall_behind(void **state)
 {
     enum { RUN = AUDIT_REPEATS_MAX + 5 };
-    struct world *w = of_version_6(state);
+    struct world *w = enforced(state);
     const struct spawn later = {.delay_ms = 600000};
     for (unsigned n = 2; n <= RUN + 2; n++) {
         user_spawn(w, 1, 7, &later);
@@ -557,7 +550,7 @@ static void only_a_long_run_of_changes_is_counted_while_the_files_fall_behind(vo
 
 static void a_repeated_drain_is_recorded(void **state)
 {
-    struct world *w = of_version_6(state);
+    struct world *w = enforced(state);
     user_admin(w, 9, "node.drain", "n1", NULL, NULL);
     user_admin(w, 9, "node.drain", "n1", NULL, NULL);
     assert_int_equal(times(w, "node.drain"), 2);
@@ -565,7 +558,7 @@ static void a_repeated_drain_is_recorded(void **state)
 
 static void growth_that_fills_the_disk_in_a_week_raises_an_alert(void **state)
 {
-    struct world *w = of_version_6(state);
+    struct world *w = enforced(state);
     struct audit_disk disk = {
         .day_bytes = 100 << 20, .free_bytes = 899 << 20, .free_bytes_min = 200 << 20};
     audit_disk_set(w->core, disk);
@@ -580,7 +573,7 @@ static void growth_that_fills_the_disk_in_a_week_raises_an_alert(void **state)
 
 static void a_count_keeps_its_start_across_a_leader_change(void **state)
 {
-    struct world *w = of_version_5(state);
+    struct world *w = *state;
     struct arena a = {0};
     struct audit_entry *entries;
     audit_count(w->core, "user/user1", "call", "f", STATUS_OK);
@@ -597,9 +590,18 @@ static void a_count_keeps_its_start_across_a_leader_change(void **state)
 
 /* ---- The state ---- */
 
+/* A leader whose chain has one record. */
+static struct world *founded(void **state)
+{
+    (void)world_teardown(state);
+    (void)world_setup(state);
+    world_lead(*state, WORLD_TERM);
+    return *state;
+}
+
 static void only_closed_segments_that_are_stored_leave_the_state(void **state)
 {
-    struct world *w = of_version_5(state);
+    struct world *w = founded(state);
     audit_apply(w, (struct command_audit){.stored = 1});
     assert_non_null(chain(w)->segments);
     audit_apply(w, (struct command_audit){.cut = true});
@@ -618,7 +620,7 @@ static void only_closed_segments_that_are_stored_leave_the_state(void **state)
 
 static void the_state_holds_no_more_than_its_limit(void **state)
 {
-    struct world *w = of_version_5(state);
+    struct world *w = *state;
     fill(w, AUDIT_HELD_BYTES_MAX);
     assert_in_range(chain(w)->bytes, AUDIT_HELD_BYTES_MAX - AUDIT_SEGMENT_BYTES_MAX,
                     AUDIT_HELD_BYTES_MAX);
@@ -627,7 +629,7 @@ static void the_state_holds_no_more_than_its_limit(void **state)
 
 static void a_snapshot_brings_the_chain_and_refuses_a_changed_record(void **state)
 {
-    struct world *w = of_version_5(state);
+    struct world *w = *state;
     struct buffer snapshot = {0};
     fill(w, AUDIT_SEGMENT_BYTES);
     uint64_t digest = catalog_digest(core_catalog(w->core));
@@ -645,7 +647,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(nothing_is_recorded_before_version_5),
-        TEST(a_change_is_recorded_with_its_outcome),
+        TEST(a_log_of_version_5_records_each_change_with_its_outcome),
         TEST(refusals_that_take_no_permission_are_counted),
         TEST(only_these_texts_of_commands_reach_a_record),
         TEST(no_hash_of_a_token_reaches_a_record),

@@ -1,5 +1,6 @@
 /* The audit records that name what a revision uses. */
 #include "proto/holds.h"
+#include "proto/stored_versions.h"
 #include "proto/volume_command.h"
 #include "proto/volumes.h"
 #include "tests/unit/scheduler/audit_kit.h"
@@ -8,14 +9,8 @@
 
 enum { AGENT = 101 };
 
-static void version_raise(struct world *w, uint32_t version)
-{
-    apply(w, (struct command){.type = COMMAND_CLUSTER_VERSION,
-                              .command_cluster_version = {.version = version}});
-}
-
 /* f mounts as many volumes as it can, with the longest names. */
-static struct world *with_volumes(void **state, uint32_t version)
+static struct world *with_volumes(void **state)
 {
     static struct volume_use volumes[VOLUMES_MAX];
     static char paths[VOLUMES_MAX][NAME_BYTES_MAX + 2];
@@ -28,9 +23,6 @@ static struct world *with_volumes(void **state, uint32_t version)
                                          .shared = paths[i] + 1,
                                          .write = i == 0};
     }
-    if (catalog_cluster_version(core_catalog(w->core)) < version) {
-        version_raise(w, version);
-    }
     w->spec.volumes = volumes;
     w->spec.volumes_count = VOLUMES_MAX;
     w->spec.sandbox_max = 100;
@@ -40,7 +32,7 @@ static struct world *with_volumes(void **state, uint32_t version)
 
 static void no_volume_is_cut_from_a_deploy_a_hold_or_a_rollback(void **state)
 {
-    struct world *w = with_volumes(state, AUDIT_VERSION_USES);
+    struct world *w = with_volumes(state);
     user_spawn(w, 1, 7, &(struct spawn){.hold = HOLD_EXEC});
     w->spec.volumes_count = 0;
     world_deploy(w, "f", 3);
@@ -58,9 +50,10 @@ static void no_volume_is_cut_from_a_deploy_a_hold_or_a_rollback(void **state)
     assert_int_equal(times(w, " sandbox=v-"), VOLUMES_MAX);
 }
 
-static void an_older_cluster_keeps_its_records(void **state)
+static void a_log_of_version_19_keeps_its_records(void **state)
 {
-    struct world *w = with_volumes(state, AUDIT_VERSION_USES - 1);
+    world_replay_as(*state, VERSION_19);
+    struct world *w = with_volumes(state);
     user_spawn(w, 1, 7, &(struct spawn){.hold = HOLD_EXEC});
     assert_int_equal(times(w, "\"kind=exec in=default/f\""), 1);
     assert_int_equal(times(w, "volume"), 0);
@@ -68,7 +61,7 @@ static void an_older_cluster_keeps_its_records(void **state)
 
 static void a_stated_command_hides_no_mount(void **state)
 {
-    struct world *w = with_volumes(state, AUDIT_VERSION_USES);
+    struct world *w = with_volumes(state);
     struct pair env = {.key = VOLUME_COMMAND, .value = "ls"};
     w->spec.env = &env;
     w->spec.env_count = 1;
@@ -103,13 +96,11 @@ static void agent_reports(struct world *w, struct instance_report r)
 static struct world *with_hold_sent(void **state, bool deploys_meanwhile)
 {
     struct world *w = *state;
-    version_raise(w, AUDIT_VERSION_USES);
     user_spawn(w, 1, 7, &(struct spawn){.hold = HOLD_EXEC});
     if (deploys_meanwhile) {
-        with_volumes(state, AUDIT_VERSION_USES);
+        with_volumes(state);
     }
     w->alive[1] = true;
-    core_agent_speaks(w->core, AGENT, AUDIT_VERSION_USES);
     struct directory_report shared = {.name = SHARED_DIRECTORY,
                                       .namespaces = &(struct text){"*"},
                                       .namespaces_count = 1,
@@ -173,7 +164,7 @@ static void a_hold_that_gets_the_recorded_revision_needs_no_second_record(void *
 
 static void a_long_run_of_holds_is_counted_whatever_they_use(void **state)
 {
-    struct world *w = with_volumes(state, AUDIT_VERSION_USES);
+    struct world *w = with_volumes(state);
     fill(w, AUDIT_UNSTORED_BYTES_MAX / 2);
     audit_apply(w, (struct command_audit){.cut = true});
     for (int i = 0; i < 2 * AUDIT_REPEATS_MAX; i++) {
@@ -186,7 +177,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(no_volume_is_cut_from_a_deploy_a_hold_or_a_rollback),
-        TEST(an_older_cluster_keeps_its_records),
+        TEST(a_log_of_version_19_keeps_its_records),
         TEST(a_stated_command_hides_no_mount),
         TEST(a_hold_that_starts_after_a_deploy_names_the_new_revision),
         TEST(a_start_that_only_a_registration_tells_is_recorded),

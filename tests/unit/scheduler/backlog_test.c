@@ -358,15 +358,7 @@ static void searches_find_the_few_invocations_around_a_backlog(void **state)
     assert_int_equal(search_checked(w, &(struct job_search){"", "", "v-8", false, ""}, oldest), 0);
 }
 
-#define LED(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
-
-static int setup(void **state)
-{
-    (void)world_setup_led(state);
-    const struct command c = {
-        .type = COMMAND_CLUSTER_VERSION, .by = "", .command_cluster_version = {.version = 3}};
-    return world_apply(*state, &c).code != STATUS_OK;
-}
+#define LED(name) cmocka_unit_test_setup_teardown(name, world_setup_led, world_teardown)
 
 int main(void)
 {

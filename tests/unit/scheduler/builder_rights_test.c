@@ -47,11 +47,7 @@ static void call(struct world *w, uint64_t user, const char *function)
 static struct world *held(void **state, enum builder_kind kind)
 {
     struct world *w = *state;
-    const struct command raise = {.type = COMMAND_CLUSTER_VERSION,
-                                  .command_cluster_version = {.version = BUILDER_VERSION}};
-    assert_int_equal(world_apply(w, &raise).code, STATUS_OK);
     w->alive[1] = true;
-    core_agent_speaks(w->core, AGENT, BUILDER_VERSION);
     w->spec.builder = kind;
     world_deploy(w, builder_name(kind), 1);
     user_spawn(w, 1, 7, &(struct spawn){.function = builder_name(kind), .hold = HOLD_EXEC});
@@ -93,9 +89,6 @@ static void an_installer_acts_for_nobody(void **state)
 static void builders_accept_only_holds(void **state)
 {
     struct world *w = held(state, BUILDER_DEPLOY);
-    const struct command raise = {.type = COMMAND_CLUSTER_VERSION,
-                                  .command_cluster_version = {.version = BUILDER_STEPS_VERSION}};
-    assert_int_equal(world_apply(w, &raise).code, STATUS_OK);
     for (unsigned kind = BUILDER_DEPLOY; kind < BUILDER_KINDS; kind++) {
         const char *name = kind == BUILDER_STEP ? STEP : builder_name(kind);
         w->spec.builder = kind;
@@ -150,18 +143,11 @@ static void a_builder_sends_only_what_a_deploy_in_its_namespace_needs(void **sta
     }
 }
 
-static void disks_grow_only_once_all_nodes_can_ask_for_more(void **state)
+static void a_builders_disk_grows(void **state)
 {
     struct world *w = held(state, BUILDER_BUILD);
     const struct function_spec builder = {.name = "skep.build"};
-    const struct command raise = {.type = COMMAND_CLUSTER_VERSION,
-                                  .command_cluster_version = {.version = BUILDER_STEPS_VERSION}};
-    core_agent_speaks(w->core, AGENT, BUILDER_STEPS_VERSION);
-    assert_false(builder_sizes_choose(w->core, w->now, &builder).grows);
-    assert_int_equal(world_apply(w, &raise).code, STATUS_OK);
     assert_true(builder_sizes_choose(w->core, w->now, &builder).grows);
-    core_agent_speaks(w->core, AGENT, BUILDER_VERSION);
-    assert_false(builder_sizes_choose(w->core, w->now, &builder).grows);
 }
 
 static void a_step_grows_with_its_node_but_not_under_a_quota(void **state)
@@ -241,7 +227,7 @@ int main(void)
         TEST(builders_accept_only_holds),
         TEST(an_installer_acts_for_nobody),
         TEST(a_step_grows_with_its_node_but_not_under_a_quota),
-        TEST(disks_grow_only_once_all_nodes_can_ask_for_more),
+        TEST(a_builders_disk_grows),
         TEST(a_builder_sends_only_what_a_deploy_in_its_namespace_needs),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,3 +1,4 @@
+#include "proto/stored_versions.h"
 #include "scheduler/state/revoked_list.h"
 #include "tests/unit/scheduler/catalog_kit.h"
 
@@ -87,7 +88,7 @@ static void expect_revoked(const struct fixture *f, const char *expected)
     struct arena a = {0};
     char text[1024] = "";
     size_t used = 0, count;
-    const char **texts = revoked_list(&f->catalog, REVOKED_RANGES_VERSION, &a, &count);
+    const char **texts = revoked_list(&f->catalog, &a, &count);
     for (size_t i = 0; i < count; i++) {
         used +=
             (size_t)snprintf(text + used, sizeof text - used, "%s%s", i == 0 ? "" : " ", texts[i]);
@@ -122,7 +123,7 @@ static void revoking_twice_keeps_the_first_reason(void **state)
 static void a_removed_node_leaves_its_name_and_no_certificate(void **state)
 {
     struct fixture *f = *state;
-    have_version(f, CATALOG_VERSION_NAMES);
+    have_version(f, VERSION_5);
     APPLY(f, named(COMMAND_NODE_ADMIT, "n1"));
     APPLY(f, named(COMMAND_NODE_REMOVE, "n1"));
     expect_revoked(f, "agent/n1");
@@ -137,10 +138,9 @@ static void a_removed_node_leaves_its_name_and_no_certificate(void **state)
     expect_revoked(f, "agent/n1");
 }
 
-static void members_of_before_hear_of_each_revocation(void **state)
+static void a_removal_revokes_nothing_in_version_1(void **state)
 {
     struct fixture *f = *state;
-    have_version(f, CATALOG_VERSION_NAMES - 1);
     APPLY(f, named(COMMAND_NODE_ADMIT, "n1"));
     APPLY(f, named(COMMAND_NODE_REMOVE, "n1"));
     expect_revoked(f, "");
@@ -149,7 +149,7 @@ static void members_of_before_hear_of_each_revocation(void **state)
 static void joining_anew_revokes_what_the_name_had(void **state)
 {
     struct fixture *f = *state;
-    have_version(f, CATALOG_VERSION_NAMES);
+    have_version(f, VERSION_5);
     APPLY(f, named(COMMAND_NODE_ADMIT, "n1"));
     const char *const ids[] = {"a", "b", "c", "d", "e"};
     for (size_t i = 0; i < sizeof ids / sizeof ids[0]; i++) {
@@ -176,7 +176,7 @@ static void joining_anew_revokes_what_the_name_had(void **state)
 static void a_person_gets_another_family_once_one_of_it_is_revoked(void **state)
 {
     struct fixture *f = *state;
-    have_version(f, CATALOG_VERSION_NAMES);
+    have_version(f, VERSION_5);
     APPLY(f, token_create("a", "user", "", 9000));
     APPLY(f, token_create("b", "user", "", 9000));
     assert_string_equal(catalog_family_of(&f->catalog, "ann"), "");
@@ -194,7 +194,7 @@ static void a_person_gets_another_family_once_one_of_it_is_revoked(void **state)
 static void a_schedulers_name_is_the_last_joiners(void **state)
 {
     struct fixture *f = *state;
-    have_version(f, CATALOG_VERSION_NAMES);
+    have_version(f, VERSION_5);
     const char *const ids[] = {"a", "b", "c"};
     for (size_t i = 0; i < sizeof ids / sizeof ids[0]; i++) {
         APPLY(f, token_create(ids[i], "scheduler", "", 9000));
@@ -225,7 +225,7 @@ static void a_schedulers_name_is_the_last_joiners(void **state)
 static void a_removal_ends_the_token_that_the_scheduler_joined_by(void **state)
 {
     struct fixture *f = *state;
-    have_version(f, 6);
+    have_version(f, VERSION_5);
     APPLY(f, token_create("a", "scheduler", "", 9000));
     APPLY(f, token_create("b", "scheduler", "", 9000));
     APPLY(f, join("a", "scheduler", "s3", FAMILY_A));
@@ -233,7 +233,7 @@ static void a_removal_ends_the_token_that_the_scheduler_joined_by(void **state)
     APPLY(f, scheduler_put("s3", "127.0.0.1:3"));
     APPLY(f, named(COMMAND_SCHEDULER_REMOVE, "s3"));
     assert_string_equal(catalog_token_find(&f->catalog, "a")->ended, "");
-    have_version(f, 7);
+    have_version(f, VERSION_10);
     APPLY(f, scheduler_put("s3", "127.0.0.1:3"));
     APPLY(f, named(COMMAND_SCHEDULER_REMOVE, "s3"));
     assert_string_equal(catalog_token_find(&f->catalog, "a")->ended, "its scheduler was removed");
@@ -253,9 +253,9 @@ static void revocations_over_the_limit_are_refused(void **state)
 {
     struct fixture *f = *state;
     revoke_many(f, CATALOG_REVOKED_MAX);
-    refused(f, revoke("more", ""), STATUS_LIMIT, "needs cluster version 3");
+    refused(f, revoke("more", ""), STATUS_LIMIT, "needs cluster version 5");
     APPLY(f, named(COMMAND_NODE_ADMIT, "n1"));
-    have_version(f, CATALOG_VERSION_NAMES);
+    have_version(f, VERSION_5);
     refused(f, revoke("more", ""), STATUS_LIMIT, "10000 revocations are stored");
     refused(f, named(COMMAND_NODE_REMOVE, "n1"), STATUS_LIMIT, "try again in 192 hours");
     APPLY(f, token_create("t", "agent", "", UINT64_MAX));
@@ -273,7 +273,7 @@ static void revocations_over_the_limit_are_refused(void **state)
 static void the_oldest_revocation_makes_room_when_no_certificate_needs_it(void **state)
 {
     struct fixture *f = *state;
-    have_version(f, CATALOG_VERSION_NAMES);
+    have_version(f, VERSION_5);
     revoke_many(f, CATALOG_REVOKED_MAX);
     f->time_ms += 1;
     APPLY(f, revoke("0", "again")); /* as young as new */
@@ -295,7 +295,7 @@ static void the_oldest_revocation_makes_room_when_no_certificate_needs_it(void *
 static void the_revocation_of_a_removed_node_stays_for_46_days(void **state)
 {
     struct fixture *f = *state;
-    have_version(f, REVOKED_LONG_VERSION);
+    have_version(f, VERSION_20);
     APPLY(f, named(COMMAND_NODE_ADMIT, "n1"));
     APPLY(f, named(COMMAND_NODE_REMOVE, "n1"));
     revoke_many(f, CATALOG_REVOKED_MAX - 1);
@@ -320,7 +320,7 @@ int main(void)
         TEST(revocations_are_found_by_role_and_name),
         TEST(revoking_twice_keeps_the_first_reason),
         TEST(a_removed_node_leaves_its_name_and_no_certificate),
-        TEST(members_of_before_hear_of_each_revocation),
+        TEST(a_removal_revokes_nothing_in_version_1),
         TEST(joining_anew_revokes_what_the_name_had),
         TEST(a_person_gets_another_family_once_one_of_it_is_revoked),
         TEST(a_schedulers_name_is_the_last_joiners),

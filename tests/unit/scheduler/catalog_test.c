@@ -1,5 +1,6 @@
 #include "tests/unit/scheduler/catalog_kit.h"
 
+#include "proto/stored_versions.h"
 #include "scheduler/state/isolation_policy.h"
 
 #include <stdio.h>
@@ -170,7 +171,7 @@ static void revisions_have_room_together(void **state)
         assert_int_equal(apply(f, deploy(f, "a", n, 0)).code, STATUS_OK);
     }
     const struct command version = {.type = COMMAND_CLUSTER_VERSION,
-                                    .command_cluster_version = {.version = 3}};
+                                    .command_cluster_version = {.version = VERSION_5}};
     assert_int_equal(apply(f, version).code, STATUS_OK);
     refused(f, deploy(f, "a", 10, 0), STATUS_LIMIT, "would take 300 MiB, at most 256 are allowed");
     refused(f, deploy(f, "b", 10, 0), STATUS_LIMIT, "delete functions");
@@ -251,7 +252,7 @@ static void nodes_over_the_limit_are_refused(void **state)
     }
     refused(f, named(COMMAND_NODE_ADMIT, "more"), STATUS_LIMIT, "the cluster has 5000 nodes");
     APPLY(f, ((struct command){.type = COMMAND_CLUSTER_VERSION,
-                               .command_cluster_version.version = CATALOG_VERSION_NODES_MANY}));
+                               .command_cluster_version.version = VERSION_5}));
     for (unsigned n = CATALOG_NODES_MAX; n < CATALOG_NODES_MANY_MAX; n++) {
         (void)snprintf(name, sizeof name, "n%u", n);
         APPLY(f, named(COMMAND_NODE_ADMIT, name));
@@ -261,8 +262,8 @@ static void nodes_over_the_limit_are_refused(void **state)
 
 /* ---- Durable work ---- */
 
-/* Members of version 2 may be of another build, and all must count the same bytes. */
-static void a_job_has_the_size_that_version_2_gives_it(void **state)
+/* A stored log must count the same bytes when it is replayed. */
+static void a_job_has_the_size_that_version_1_gave_it(void **state)
 {
     struct fixture *f = *state;
     struct function_spec spec = {.name = "f", .durable_queue_max = 10};
@@ -599,7 +600,7 @@ static void a_deploy_may_want_a_new_name(void **state)
 {
     struct fixture *f = *state;
     const struct command version = {.type = COMMAND_CLUSTER_VERSION,
-                                    .command_cluster_version = {.version = 3}};
+                                    .command_cluster_version = {.version = VERSION_5}};
     APPLY(f, version);
     APPLY(f, deploy(f, "thumb", 1, CHECK_INDEX_NEW));
     assert_int_equal(apply(f, deploy(f, "thumb", 2, CHECK_INDEX_NEW)).code, STATUS_CONFLICT);
@@ -623,7 +624,7 @@ int main(void)
         TEST(nodes_are_admitted_set_and_removed),
         TEST(commands_on_unknown_nodes_are_refused),
         TEST(nodes_over_the_limit_are_refused),
-        TEST(a_job_has_the_size_that_version_2_gives_it),
+        TEST(a_job_has_the_size_that_version_1_gave_it),
         TEST(settings_are_put_and_replaced),
         TEST(a_setting_without_a_value_is_none),
         TEST(empty_settings_of_older_snapshots_are_left_out),

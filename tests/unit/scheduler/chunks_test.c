@@ -593,9 +593,8 @@ static void chunks_leave_a_key_some_rotations_before_it_is_dropped(void **state)
     struct data_key newest = {.id = 2};
     const struct key_table keys = {&newest, 1};
     (void)state;
-    assert_int_equal(chunk_encryption_rule(&keys, 10).requested_below, 2);
     for (; newest.id < 4 * KEYS_MAX; newest.id++) {
-        const struct chunk_key_rule rule = chunk_encryption_rule(&keys, 11);
+        const struct chunk_key_rule rule = chunk_encryption_rule(&keys);
         assert_int_equal(rule.requested_below, 0);
         assert_true(newest.id - rule.expiring_below < KEYS_MAX - 8);
         assert_true(rule.expiring_below == 0 || newest.id - rule.expiring_below > KEYS_MAX / 2);

@@ -116,13 +116,14 @@ static double cpu_seconds(void)
     return (double)t.tv_sec + (double)t.tv_nsec / 1e9;
 }
 
-static void a_node_has_no_more_idle_instances_than_room(void **state)
+/* Idle instances reserve no CPU. */
+static void a_node_has_no_more_idle_instances_than_memory(void **state)
 {
     struct claims *w = *state;
     claim(w, 1, 20, 1000, UINT64_C(8) * MEMORY_BYTES);
     claim(w, 2, 20, 8 * CPU_MILLIS, UINT64_C(1000) * MEMORY_BYTES);
-    assert_int_equal(core_stats(w->core).instances, 16);
-    assert_int_equal(w->stopped, 24);
+    assert_int_equal(core_stats(w->core).instances, 8 + 20);
+    assert_int_equal(w->stopped, 12);
     core_check(w->core);
 }
 
@@ -157,7 +158,7 @@ static void many_instances_of_one_function_cost_linear_time(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(a_node_has_no_more_idle_instances_than_room, setup,
+        cmocka_unit_test_setup_teardown(a_node_has_no_more_idle_instances_than_memory, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(a_node_has_no_more_instances_than_an_agent_runs, setup,
                                         teardown),

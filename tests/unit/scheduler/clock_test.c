@@ -18,6 +18,7 @@
 #define LED(f) cmocka_unit_test_setup_teardown(f, world_setup_led, world_teardown)
 
 enum { HOUR_MS = 3600000, DAY_MS = 24 * HOUR_MS, AHEAD_MS = 300000 };
+enum { DOUBT_RECORD_MS = 1 }; /* by which the record of an unconfirmed clock advances the time */
 
 static uint64_t cluster_ms(const struct world *w)
 {
@@ -99,7 +100,7 @@ static void without_nodes_that_tell_a_clock_is_followed_after_a_while(void **sta
     uint64_t before_ms = cluster_ms(w);
     w->now.unix_ms += 3 * HOUR_MS;
     world_run(w, 4000);
-    assert_int_equal(cluster_ms(w), before_ms + 4000);
+    assert_int_equal(cluster_ms(w), before_ms + 4000 + DOUBT_RECORD_MS);
     world_run(w, 2000);
     assert_int_equal(cluster_ms(w), w->now.unix_ms);
 }
@@ -148,10 +149,10 @@ static void a_jump_that_no_node_confirms_is_not_followed(void **state)
     assert_true(lists(w, "alerts", "too few nodes confirm"));
     user_admin(w, 5, "setting.set", "tenant.x.weight", "value", "2"); /* commits the time */
     w = restarted(state, 0);
-    assert_in_range(cluster_ms(w), before_ms, before_ms + 20000);
+    assert_in_range(cluster_ms(w), before_ms, before_ms + 20000 + 2 * DOUBT_RECORD_MS);
     own_clock_jumps(w, -40 * (int64_t)DAY_MS);
     world_run(w, 1000);
-    assert_int_equal(cluster_ms(w), w->now.unix_ms);
+    assert_int_equal(cluster_ms(w), w->now.unix_ms + 2 * DOUBT_RECORD_MS);
     assert_false(lists(w, "alerts", "clock_apart"));
 }
 
@@ -181,7 +182,7 @@ static void one_of_several_nodes_confirms_only_a_short_jump(void **state)
     const uint64_t before_ms = cluster_ms(w);
     w->now.unix_ms += 40 * (uint64_t)DAY_MS;
     world_run(w, 10000);
-    assert_true(cluster_ms(w) <= before_ms + 10000);
+    assert_true(cluster_ms(w) <= before_ms + 10000 + DOUBT_RECORD_MS);
     assert_true(lists(w, "alerts", "start or remove the missing nodes"));
     agent_up(w, 2);
     world_run(w, 1000);
@@ -210,17 +211,8 @@ static void grant_an_hour(struct world *w, const char *user)
     assert_true(lists(w, "bindings", user));
 }
 
-static void finalize(struct world *w)
-{
-    const struct command rise = {.type = COMMAND_CLUSTER_VERSION,
-                                 .by = "",
-                                 .command_cluster_version = {.version = VERSION_LATEST}};
-    assert_int_equal(world_apply(w, &rise).code, STATUS_OK);
-}
-
 static void rights_begin_and_end_by_an_unconfirmed_clock(void **state)
 {
-    finalize(*state);
     grant_an_hour(*state, "friday");
     struct world *w = restarted(state, 2 * DAY_MS);
     assert_false(lists(w, "bindings", "friday"));
@@ -445,7 +437,6 @@ static struct world *fresh(void **state)
 {
     assert_int_equal(world_teardown(state), 0);
     assert_int_equal(world_setup_led(state), 0);
-    finalize(*state);
     return *state;
 }
 
@@ -517,7 +508,6 @@ static void a_later_rotation_keeps_the_stated_lifetime(void **state)
 /* The grant follows the uncommitted confirmation in the log. */
 static void a_grant_during_the_confirmation_counts_the_jump_once(void **state)
 {
-    finalize(*state);
     struct world *w = restarted(state, JUMP_MS);
     agent_up(w, 1);
     w->alive[1] = w->clocks_told = w->hold = true;
@@ -530,7 +520,6 @@ static void a_grant_during_the_confirmation_counts_the_jump_once(void **state)
 
 static void a_restore_takes_back_the_unconfirmed_clock_of_its_backup(void **state)
 {
-    finalize(*state);
     struct world *w = restarted(state, JUMP_MS);
     token(w);
     struct arena a = {0};
@@ -654,6 +643,7 @@ static void a_schedule_that_is_moved_counts_from_the_change(void **state)
     user_query(w, 2, "invocations", "f");
     expect(w, "u1 records 2 OK rows=1\n");
     hours_pass(w, 22); /* 10:00 */
+    world_run(w, 3000);
     forget_lines(w);
     user_query(w, 3, "invocations", "f");
     expect(w, "u1 records 3 OK rows=2\n");

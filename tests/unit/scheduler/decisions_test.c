@@ -7,7 +7,6 @@
 #include <cmocka.h>
 
 #include "common/dates.h"
-#include "proto/version.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/cluster/quotes.h"
 #include "tests/unit/scheduler/durable_kit.h"
@@ -32,8 +31,6 @@ static int setup(void **state)
     int rc = world_setup_led(state);
     struct world *w = *state;
     w->alive[1] = true;
-    apply(w, (struct command){.type = COMMAND_CLUSTER_VERSION,
-                              .command_cluster_version = {.version = VERSION_LATEST}});
     return rc;
 }
 

@@ -2,7 +2,6 @@
 #include "tests/unit/scheduler/gate_world.h"
 
 #include "proto/holds.h"
-#include "proto/version.h"
 #include "scheduler/core/cluster/deploy_leases.h"
 
 enum { HOUR_MS = 3600 * 1000, PASS_MS = 1100, DORA = 5 };
@@ -110,7 +109,7 @@ static void run_for(uint64_t ms)
     }
 }
 
-static int setup_old(void **state)
+static int setup_leases(void **state)
 {
     begin(state, ACCESS_ENFORCE);
     w = *state;
@@ -119,13 +118,6 @@ static int setup_old(void **state)
     w->spec.idle_ms = w->spec.timeout_ms = w->spec.startup_timeout_ms = HOUR_MS;
     w->spec.scale_max = 1;
     ALICE_DOES(w, NAMESPACE_PUT, namespace_put, .name = "a", .owner = "olga");
-    return 0;
-}
-
-static int setup_leases(void **state)
-{
-    (void)setup_old(state);
-    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = VERSION_LATEST);
     deploy("a/f", "");
     return 0;
 }
@@ -339,16 +331,6 @@ static void leases_need_the_rights_of_their_deletions(void **state)
     assert_false(has_secret("a/key"));
 }
 
-static void an_older_cluster_refuses_a_lease(void **state)
-{
-    (void)state;
-    assert_true(pass(w, OLGA,
-                     &(struct message){.type = MESSAGE_SECRET_PUT,
-                                       .request = 7,
-                                       .secret_put = {"a/key", bytes_of("x", 1), "run"}}));
-    said("a temporary deploy needs cluster version 20");
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -362,7 +344,6 @@ int main(void)
         WITH(setup_leases, a_deletion_spares_what_was_taken_over),
         WITH(setup_leases, a_secret_stays_while_another_function_uses_it),
         WITH(setup_leases, leases_need_the_rights_of_their_deletions),
-        WITH(setup_old, an_older_cluster_refuses_a_lease),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -24,9 +24,6 @@ static int setup(void **state)
     (void)world_setup(state);
     struct world *w = *state;
     world_lead(w, WORLD_TERM);
-    const struct command version = {.type = COMMAND_CLUSTER_VERSION,
-                                    .command_cluster_version = {SIZES_VERSION}};
-    assert_int_equal(world_apply(w, &version).code, STATUS_OK);
     user_open(w, 1);
     agent_open(w, 1);
     agent_register(w, 1, &(struct node_register){.egress = false});

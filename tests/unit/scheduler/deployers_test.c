@@ -1,7 +1,9 @@
 /* Each revision calls into another namespace with the right of its own deployer, also after an
  * upgrade or a restore. */
+#include "proto/version.h"
 #include "tests/unit/scheduler/rights_kit.h"
 
+#include "proto/stored_versions.h"
 #include "scheduler/state/access_callers.h"
 #include "scheduler/state/access_internal.h"
 
@@ -82,14 +84,39 @@ static void a_binding_ends_with_its_last_stored_revision(void **state)
     assert_int_equal(bindings_count(w), 1);
 }
 
-static int setup_14(void **state)
+/* Returns the length of the list, which must hold the table's delegated bindings in their order. */
+static unsigned delegated_count(const struct world *w)
 {
-    return setup_rights_at(state, ACCESS_VERSION_PRINCIPALS - 1);
+    const struct access_binding *listed = access_of(w)->delegated;
+    unsigned count = 0;
+    for (const struct access_binding *b = access_of(w)->bindings; b != NULL; b = b->hh.next) {
+        if (b->delegated) {
+            assert_ptr_equal(listed, b);
+            listed = listed->delegated_next;
+            count++;
+        }
+    }
+    assert_null(listed);
+    return count;
 }
 
-static int setup_15(void **state)
+static void the_list_of_delegated_bindings_follows_the_table(void **state)
 {
-    return setup_rights_at(state, ACCESS_VERSION_PRINCIPALS);
+    struct world *w = *state;
+    const unsigned before = delegated_count(w);
+    OK(AS(w, "vera", NAMESPACE_SET, namespace_set, "vault", "no", ""));
+    OK(caller_deploy(w, "alice")); /* A root's right does not end. */
+    (void)deploy_as(w, "guest", 15000);
+    assert_int_equal(delegated_count(w), before + 1);
+    OK(AS(w, "vera", NAMESPACE_SET, namespace_set, "vault", "yes", ""));
+    assert_int_equal(delegated_count(w), before + 2);
+    OK(AS(w, "alice", USER_PUT, user_put, .name = "guest", .change = USER_REMOVE));
+    assert_int_equal(delegated_count(w), before + 1);
+}
+
+static int setup_version_10(void **state)
+{
+    return setup_rights_at(state, VERSION_10);
 }
 
 static void an_upgrade_ties_the_calls_to_their_deployer(void **state)
@@ -97,23 +124,12 @@ static void an_upgrade_ties_the_calls_to_their_deployer(void **state)
     struct world *w = *state;
     const unsigned expired = deploy_as(w, "guest", 1000), temporary = deploy_as(w, "olga", 15000);
     world_run(w, 2000);
-    assert_true(may_call(w, expired));
-    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = VERSION_LATEST);
+    assert_int_equal(bindings_count(w), 0);
+    world_raise(w, VERSION_LATEST);
     assert_false(may_call(w, expired));
     assert_true(may_call(w, temporary));
     world_run(w, 13000);
     assert_false(may_call(w, temporary));
-}
-
-static void a_binding_of_version_15_keeps_only_the_revisions_that_it_had(void **state)
-{
-    struct world *w = *state;
-    const unsigned old = deploy_as(w, "olga", 0);
-    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = VERSION_LATEST);
-    const unsigned tried = deploy_as(w, "guest", 1000);
-    world_run(w, 1000);
-    assert_true(may_call(w, old));
-    assert_false(may_call(w, tried));
 }
 
 /* The backup has olga's calls, and the cluster that restores it has none of its bindings. */
@@ -145,8 +161,8 @@ int main(void)
         WITH(setup_rights, a_lasting_right_prolongs_only_the_code_that_its_holder_deploys),
         WITH(setup_rights, one_revocation_ends_the_bindings_of_all_deployers),
         WITH(setup_rights, a_binding_ends_with_its_last_stored_revision),
-        WITH(setup_14, an_upgrade_ties_the_calls_to_their_deployer),
-        WITH(setup_15, a_binding_of_version_15_keeps_only_the_revisions_that_it_had),
+        WITH(setup_rights, the_list_of_delegated_bindings_follows_the_table),
+        WITH(setup_version_10, an_upgrade_ties_the_calls_to_their_deployer),
         WITH(setup_rights, a_restore_of_data_opens_no_private_namespace),
     };
     return cmocka_run_group_tests_name("deployers", tests, NULL, NULL);

@@ -73,8 +73,6 @@ static int setup(void **state)
     got.send = w->core->env.send;
     w->core->env.send = on_send;
     w->alive[1] = true;
-    (void)apply(w, (struct command){.type = COMMAND_CLUSTER_VERSION,
-                                    .command_cluster_version = {.version = VERSION_LATEST}});
     assert_int_equal(
         apply(w, (struct command){.type = COMMAND_NAMESPACE_PUT,
                                   .command_namespace_put = {.name = "shop", .owner = "olga"}}),

@@ -287,9 +287,6 @@ static void a_node_is_drained_when_its_agent_holds_nothing(void **state)
     expect_node(w, "drained=false instances_left=0"); /* What it said was before. */
     beat(w, 0, &usage);
     expect_node(w, "drained=false");
-    beat(w, UINT32_MAX, NULL);
-    expect_node(w, "drained=false");
-    expect_wait(w, "the agent is too old to report its pending results; upgrade it");
     beat(w, 2, NULL);
     expect_node(w, "drained=false");
     expect_wait(w, "the agent holds results that are not acknowledged");

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "common/injector/fault_order.h"
+#include "proto/version.h"
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/cluster/exercise_runs.h"
 #include "scheduler/server/drills.h"
@@ -111,7 +112,7 @@ void __wrap_own_faults_take(struct server *s, const struct drill *d, struct dril
 static void session_add(struct session *p, uint64_t handle, enum role role, const char *name)
 {
     *p = (struct session){
-        .handle = handle, .who.role = role, .hello = true, .speaks.max = EXERCISE_VERSION};
+        .handle = handle, .who.role = role, .hello = true, .speaks.max = VERSION_LATEST};
     (void)snprintf(p->who.name.text, sizeof p->who.name.text, "%s", name);
     HASH_ADD(hh, server.sessions, handle, sizeof p->handle, p);
 }
@@ -122,7 +123,7 @@ static void commit(struct command cmd)
     assert_int_equal(world_apply(w, &cmd).code, STATUS_OK);
 }
 
-/* s1 leads an open run whose targets are s1, n1 and n2. The agent of n2 is of an older build. */
+/* s1 leads an open run whose targets are s1, n1 and n2. The agent of n2 has not said hello. */
 static int setup(void **state)
 {
     (void)world_setup_led(state);
@@ -136,10 +137,8 @@ static int setup(void **state)
     session_add(&n1, 101, ROLE_AGENT, "n1");
     session_add(&n2, 102, ROLE_AGENT, "n2");
     server.schedulers = &s2;
-    n2.speaks.max--;
+    n2.hello = false;
     struct text targets[] = {{"scheduler/s1"}, {"agent/n1"}, {"agent/n2"}};
-    commit((struct command){.type = COMMAND_CLUSTER_VERSION,
-                            .command_cluster_version = {EXERCISE_VERSION}});
     commit((struct command){.type = COMMAND_SCHEDULER_PUT, .command_scheduler_put = {"s1", "a:1"}});
     commit((struct command){.type = COMMAND_EXERCISE,
                             .command_exercise = {.change = EXERCISE_BEGIN,
@@ -211,13 +210,13 @@ static void an_order_leaves_once_after_its_commit_and_the_leader_goes_last(void 
     was_sent("reply EXISTS\n");
 }
 
-static void old_and_silent_daemons_are_reported(void **state)
+static void absent_and_silent_daemons_are_reported(void **state)
 {
     (void)state;
     step("agent/n1", "agent/n2");
     world_commit(w);
     tick(2100);
-    was_sent("n1 net.cut\nagent/n1 unreachable\nagent/n2 refused\n");
+    was_sent("n1 net.cut\nagent/n1 unreachable\nagent/n2 unreachable\n");
 }
 
 static void no_order_reaches_another_daemon(void **state)
@@ -261,8 +260,6 @@ static void a_follower_spreads_a_stop_and_repeats_it_while_the_fault_may_last(vo
 static void a_held_fault_ends_after_its_lease_without_a_leader(void **state)
 {
     (void)state;
-    commit((struct command){.type = COMMAND_CLUSTER_VERSION,
-                            .command_cluster_version = {EXERCISE_OUTCOME_VERSION}});
     commit((struct command){.type = COMMAND_EXERCISE,
                             .command_exercise = {.change = EXERCISE_STEP,
                                                  .run = run,
@@ -306,7 +303,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(an_order_leaves_once_after_its_commit_and_the_leader_goes_last),
-        TEST(old_and_silent_daemons_are_reported),
+        TEST(absent_and_silent_daemons_are_reported),
         TEST(no_order_reaches_another_daemon),
         TEST(a_stop_overtakes_a_step_that_waits_for_the_log),
         TEST(a_follower_spreads_a_stop_and_repeats_it_while_the_fault_may_last),

@@ -208,20 +208,13 @@ static void a_failure_is_tried_again_after_its_backoff(void **state)
 static void a_final_failure_is_not_tried_again(void **state)
 {
     struct world *w = *state;
-    const struct command version = {
-        .type = COMMAND_CLUSTER_VERSION, .by = "", .command_cluster_version = {.version = 3}};
     warm_with(w, 2);
     w->final = true;
     spawn(w, 7, "x");
-    agent_durable_result(w, 1, 2, 1, 1, STATUS_FAILED, "no");
     forget_lines(w);
-    world_run(w, 150); /* A cluster of version 1 cannot write it down. */
-    expect(w, "a1 invoke v2.2 i1 x\n");
-    assert_int_equal(world_apply(w, &version).code, STATUS_OK);
-    forget_lines(w);
-    agent_durable_result(w, 1, 2, 2, 1, STATUS_FAILED, "never");
+    agent_durable_result(w, 1, 2, 1, 1, STATUS_FAILED, "never");
     user_outcome(w, 1, 8, 2, 0);
-    expect(w, "a1 ack v2.2\nu1 outcome 8 v2 dead FAILED never\n");
+    expect(w, "a1 ack v2.1\nu1 outcome 8 v2 dead FAILED never\n");
 }
 
 static void a_dead_letter_can_be_redriven_or_purged(void **state)
@@ -572,9 +565,6 @@ static void a_namespace_runs_and_queues_no_more_than_its_settings(void **state)
     w->spec.concurrency = 2;
     warm_with(w, 0);
     world_deploy(w, "g", 2);
-    const struct command raise = {
-        .type = COMMAND_CLUSTER_VERSION, .by = "", .command_cluster_version = {.version = 5}};
-    assert_int_equal(world_apply(w, &raise).code, STATUS_OK);
     user_admin(w, 1, "setting.set", "namespace.default.running", "value", "1");
     user_admin(w, 2, "setting.set", "namespace.default.queued", "value", "3");
     forget_lines(w);

@@ -26,13 +26,6 @@ static void report(struct world *w, bool has_key, uint64_t plain)
     encryption_report(w->core, &all);
 }
 
-static void version_set(struct world *w, uint32_t version)
-{
-    must(w, &(struct command){.type = COMMAND_CLUSTER_VERSION,
-                              .by = "",
-                              .command_cluster_version.version = version});
-}
-
 static void key_add(struct world *w)
 {
     must(w, &(struct command){
@@ -55,7 +48,7 @@ static void node_up(struct world *w, unsigned n, const char *method, const char 
     agent_register(w, n,
                    &(struct node_register){
                        .encryption = method, .encryption_why = "no loop", .plaintext = plaintext});
-    w->alive[n] = false; /* The world's heartbeats are those of an older agent. */
+    w->alive[n] = false; /* The world's heartbeats name no encryption. */
 }
 
 static bool shows(struct world *w, const char *what, const char *name, const char *text)
@@ -72,12 +65,11 @@ static void expect_line(struct world *w, const char *text)
     }
 }
 
-/* n1 has an agent that reports nothing. The function p has data_class phi. */
+/* n1 encrypts nothing. The function p has data_class phi. */
 static int setup(void **state)
 {
     (void)world_setup_led(state);
     struct world *w = *state;
-    version_set(w, ENCRYPTION_VERSION);
     report(w, false, 9);
     w->spec.data_class = "phi";
     world_deploy(w, "p", 2);
@@ -103,7 +95,7 @@ static void what_stays_unencrypted_beside_a_key_has_an_alert(void **state)
     world_run(w, 70000);
     assert_true(shows(w, "alerts", "", "alert=scheduler_unencrypted/s1"));
     assert_true(shows(w, "alerts", "", "alert=node_unencrypted/n1"));
-    expect_records(w, "upgrade the agent");
+    expect_records(w, "code and images are unencrypted");
 }
 
 static void the_status_has_every_scheduler_and_node(void **state)
@@ -191,7 +183,7 @@ static void the_setting_moves_a_running_instance(void **state)
 
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, world_teardown)
 
-static void the_version_waits_for_a_directory_of_phi_to_be_declared(void **state)
+static void phi_waits_for_its_directory_to_be_declared(void **state)
 {
     struct world *w = *state;
     struct directory_report d = {.name = "data",
@@ -205,7 +197,6 @@ static void the_version_waits_for_a_directory_of_phi_to_be_declared(void **state
                                        .plaintext = "",
                                        .volumes = &offers,
                                        .volumes_count = 1};
-    version_set(w, ACCESS_VERSION_PRINCIPALS - 1);
     key_add(w);
     require(w, "yes");
     w->spec.volumes = &(struct volume_use){.path = "/data", .directory = "data", .write = true};
@@ -214,9 +205,6 @@ static void the_version_waits_for_a_directory_of_phi_to_be_declared(void **state
     agent_open(w, 2);
     agent_register(w, 2, &node);
     w->alive[2] = false;
-    assert_int_equal(encryption_upgrade_check(w->core, ACCESS_VERSION_PRINCIPALS, NULL).code,
-                     STATUS_CONFLICT);
-    version_set(w, ACCESS_VERSION_PRINCIPALS);
     user_call(w, 1, 7, "q", "x", 5000);
     world_run(w, 200);
     user_query(w, 70, "why", "q");
@@ -238,7 +226,6 @@ static void the_setting_stops_an_instance_that_writes_phi_to_a_plain_directory(v
                                  .write = true,
                                  .problem = ""};
     struct volume_inventory offers = {.why = "", .directories = &d, .directories_count = 1};
-    version_set(w, ACCESS_VERSION_PRINCIPALS);
     key_add(w);
     w->spec.volumes = &(struct volume_use){.path = "/data", .directory = "data", .write = true};
     w->spec.volumes_count = w->spec.scale_min = 1;
@@ -269,7 +256,7 @@ int main(void)
         TEST(phi_code_waits_until_all_chunks_are_converted),
         TEST(phi_is_placed_only_on_a_node_that_encrypts),
         TEST(the_setting_moves_a_running_instance),
-        TEST(the_version_waits_for_a_directory_of_phi_to_be_declared),
+        TEST(phi_waits_for_its_directory_to_be_declared),
         TEST(the_setting_stops_an_instance_that_writes_phi_to_a_plain_directory),
     };
     return cmocka_run_group_tests_name("encryption", tests, NULL, NULL);

@@ -5,6 +5,7 @@
 
 #include <cmocka.h>
 
+#include "proto/stored_versions.h"
 #include "scheduler/core/cluster/exercise_runs.h"
 #include "scheduler/core/model/exercise_states.h"
 #include "scheduler/state/audit_rows.h"
@@ -19,7 +20,6 @@ static struct text n1[] = {{"agent/n1"}};
 static int setup_exercises(void **state)
 {
     (void)world_setup_led(state);
-    version(*state, EXERCISE_VERSION);
     create(*state, "shop");
     create(*state, "bank");
     forget_lines(*state);
@@ -278,7 +278,6 @@ static enum status_code refuse(struct world *w, uint64_t n, bool unattended)
 static void a_failure_stands_until_its_subject_passes(void **state)
 {
     struct world *w = *state;
-    version(w, EXERCISE_OUTCOME_VERSION);
     run_judges(w, 1, EXERCISE_FAILED, "function model");
     run_judges(w, 2, EXERCISE_NOT_MEASURED, "function model");
     assert_int_equal(refuse(w, 3, false), STATUS_OK);
@@ -306,7 +305,6 @@ static void a_failure_stands_until_its_subject_passes(void **state)
 static void the_failures_of_a_record_are_bounded(void **state)
 {
     struct world *w = *state;
-    version(w, EXERCISE_OUTCOME_VERSION);
     for (unsigned n = 1; n <= EXERCISE_FAILING_MAX + 1; n++) {
         run_judges(w, n, EXERCISE_FAILED, name_of("check", " ", n));
     }
@@ -316,9 +314,6 @@ static void the_failures_of_a_record_are_bounded(void **state)
 static void an_unattended_refusal_raises_an_alert_until_a_verdict(void **state)
 {
     struct world *w = *state;
-    user_admin(w, 7, "exercise.schedule", "x", NULL, NULL);
-    assert_null(exercise_named(catalog(w), "x", "")); /* The cluster's version is too old. */
-    version(w, EXERCISE_OUTCOME_VERSION);
     assert_int_equal(refuse(w, 1, false), STATUS_OK);
     assert_string_equal(standing(w), "refused");
     assert_false(alerts_have(w, "exercise_"));
@@ -334,7 +329,6 @@ static void an_unattended_refusal_raises_an_alert_until_a_verdict(void **state)
 static void a_timer_that_never_runs_becomes_overdue(void **state)
 {
     struct world *w = *state;
-    version(w, EXERCISE_OUTCOME_VERSION);
     user_admin(w, 7, "exercise.schedule", "x", NULL, NULL);
     assert_string_equal(standing(w), "never run");
     const struct command_exercise again = {
@@ -352,7 +346,6 @@ static void a_timer_that_never_runs_becomes_overdue(void **state)
 static void a_timer_outlasts_its_function(void **state)
 {
     struct world *w = *state;
-    version(w, EXERCISE_OUTCOME_VERSION);
     user_admin(w, 7, "exercise.schedule", "x", "function", "f");
     user_admin(w, 7, "function.delete", "f", NULL, NULL);
     assert_non_null(exercise_named(catalog(w), "x", "f"));
@@ -367,7 +360,6 @@ static void a_timer_outlasts_its_function(void **state)
 static void only_a_verdict_ends_the_alert_of_an_abandoned_run(void **state)
 {
     struct world *w = *state;
-    version(w, EXERCISE_OUTCOME_VERSION);
     assert_int_equal(begin(w, 1, "x", NULL), STATUS_OK);
     world_run(w, EXERCISE_LEASE_MS + 300);
     assert_int_equal(verdict_of(w, 1), EXERCISE_ABANDONED);
@@ -390,7 +382,6 @@ static void a_run_that_a_scheduler_has_stopped_is_abandoned(void **state)
 static void a_held_fault_ends_with_its_release_or_its_lease(void **state)
 {
     struct world *w = *state;
-    version(w, EXERCISE_OUTCOME_VERSION);
     struct command_exercise held = {.change = EXERCISE_STEP,
                                     .run = RUN(1),
                                     .step = 1,
@@ -558,6 +549,7 @@ static void who_could_grant_root_before_the_permission_still_can(void **state)
 {
     struct world *w = *state;
     struct text may[PERMISSION_COUNT_];
+    world_replay_as(w, VERSION_5);
     for (unsigned p = 0; p < PERMISSION_COUNT_; p++) {
         may[p].text = permission_name(p);
     }
@@ -571,7 +563,7 @@ static void who_could_grant_root_before_the_permission_still_can(void **state)
                                   .by = "user/ada",
                                   .command_binding_put = {"bob", "root", "cluster", 0, ""}}),
         STATUS_OK);
-    version(w, EXERCISE_VERSION);
+    world_raise(w, VERSION_10);
     assert_int_equal(role_put(w, "user/sam", "x", &may[PERMISSION_EXERCISE_RUN], 1), STATUS_DENIED);
     assert_int_equal(role_put(w, "user/bob", "x", &may[PERMISSION_EXERCISE_RUN], 1), STATUS_OK);
 }

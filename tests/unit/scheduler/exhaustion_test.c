@@ -343,7 +343,7 @@ static void bank_works(struct world *w)
     expect_line(w, "a1 start i2 bank/cron");
     agent_ready(w, 1, 2);
     world_run(w, 50);
-    expect_line(w, " i2 tick\n");
+    expect_line(w, " i2 tick for ");
 }
 
 static void exhaust(struct world *w, const struct resource *r)

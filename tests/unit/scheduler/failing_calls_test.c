@@ -201,7 +201,6 @@ static void only_who_may_read_the_error_gets_its_quote(void **state)
     assert_null(strstr(w->records, "own words"));
     assert_null(strstr(w->records, "hidden"));
 
-    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = ACCESS_VERSION_REVIEWS);
     ALICE_DOES(w, NAMESPACE_SET, namespace_set, .name = "a", .is_private = "yes", .gvisor = "");
     expect_alert(w, "skep logs a/f");
     assert_null(strstr(w->records, "own words"));

@@ -159,7 +159,6 @@ static void errors_are_shown_only_to_their_readers(void **state)
     (void)world_teardown(state);
     (void)setup(state);
     struct world *w = *state;
-    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = VERSION_LATEST);
     agent_durable_result(w, 1, 2, 1, 1, STATUS_FAILED, "words of an attempt");
     end_call(w, "hidden/f", STATUS_FAILED, "words of a call");
     const struct query failures = {.what = "failures"};
@@ -255,20 +254,6 @@ static void a_large_backlog_keeps_only_its_last_attempts(void **state)
     arena_close(&a);
 }
 
-static void an_older_cluster_records_nothing(void **state)
-{
-    (void)world_teardown(state);
-    (void)world_setup_led(state);
-    struct world *w = *state;
-    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = ATTEMPT_RECORDS_VERSION - 1);
-    warm_with(w, 0);
-    spawn(w, 2, "a");
-    agent_durable_result(w, 1, 2, 1, 1, STATUS_FAILED, "no");
-    ASK(w, "attempts", .name = INVOCATION(w, 2));
-    expect_row(w, 0, "attempt=1 state=unknown code= message= node=n1 instance= revision= ");
-    assert_int_equal(ASK(w, "changes"), 0);
-}
-
 /* ---- Changes ---- */
 
 static void deploy_by(struct world *w, const char *by, const char *name, unsigned revision)
@@ -353,7 +338,6 @@ int main(void)
         WITH(setup_latest, attempts_outlast_the_leader_and_go_with_their_invocation),
         WITH(setup_latest, only_the_last_attempts_are_kept),
         WITH(setup_latest, a_large_backlog_keeps_only_its_last_attempts),
-        WITH(setup_latest, an_older_cluster_records_nothing),
         WITH(setup_latest, deploys_and_rollbacks_name_their_user_also_after_a_restore),
         WITH(setup_latest, a_function_keeps_its_last_changes),
         WITH(setup_latest, lists_select_a_namespace),

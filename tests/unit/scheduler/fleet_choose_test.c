@@ -1,6 +1,8 @@
 /* The checks of a node, and the order of those that pass them. */
 #include "tests/unit/scheduler/fleet_yard.h"
 
+#include "proto/version.h"
+
 #include <string.h>
 
 static struct pair wanted[] = {{.key = "zone", .value = "a"}, {.key = "disk", .value = "ssd"}};
@@ -38,7 +40,7 @@ static void every_failing_check_is_named(void **state)
     n->facts = (struct fleet_facts){.mode = NODE_MODE_DRAINING,
                                     .cpu_millis = 1000,
                                     .memory_bytes = 1000,
-                                    .reads = 3,
+                                    .reads = VERSION_OLDEST,
                                     .no_images = true};
     yard_describe(n);
     f->spec.egress = &rule;
@@ -59,36 +61,11 @@ static void abilities_are_needed_only_where_they_are_asked_for(void **state)
     struct yard_node *n = yard_node("a");
     struct yard_function *f = yard_function("f", 1, 1);
     n->facts.no_images = true;
-    n->facts.reads = 1;
+    n->facts.reads = VERSION_OLDEST;
     yard_describe(n);
     f->spec.isolation = "cell";
     f->spec.image = f->spec.spread = f->spec.gpu_model = "";
-    struct schedule_spec schedule = {.timezone = "Asia/Gaza", .zone_exceptions = "1/2/0"};
-    f->spec.schedules = &schedule; /* Only schedulers read these keys. */
-    f->spec.schedules_count = 1;
-    f->spec.idle_auto = true;
-    f->spec.warm = "high";
-    f->spec.scale_buffer = 1;
-    f->spec.ignore_errors = true;
-    f->spec.build_context = "..";
     yard_ask(f);
-    assert_string_equal(yard_where(f), "a");
-}
-
-static void the_options_of_build_steps_exclude_no_agent(void **state)
-{
-    (void)state;
-    struct yard_node *n = yard_node("a");
-    struct yard_function *f = yard_function("f", 1, 1);
-    n->facts.reads = 19;
-    yard_describe(n);
-    struct step_spec step = {.lock = "packages.lock", .resolve = "pip freeze"};
-    f->spec.build_steps = &step;
-    f->spec.build_steps_count = 1;
-    yard_ask(f);
-    assert_int_equal(yard_failing(f, n), FAILS(VERSION));
-    n->facts.reads = 20;
-    yard_describe(n);
     assert_string_equal(yard_where(f), "a");
 }
 
@@ -445,7 +422,6 @@ int main(void)
         YARD_TEST(there_is_no_place_without_a_described_node_or_without_asking),
         YARD_TEST(every_failing_check_is_named),
         YARD_TEST(abilities_are_needed_only_where_they_are_asked_for),
-        YARD_TEST(the_options_of_build_steps_exclude_no_agent),
         YARD_TEST(what_fits_exactly_fits),
         YARD_TEST(what_an_agent_reports_is_taken_beyond_the_node),
         YARD_TEST(holds_can_count_as_given_back),

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "common/mem.h"
+#include "proto/version.h"
 #include "scheduler/placement/fleet.h"
 
 #include <stdio.h>
@@ -181,14 +182,12 @@ static uint32_t failing(const struct node *n, const struct function *f)
         clash |= h->function == f ? names(f, f) && h->revision == f->revision
                                   : names(f, h->function) || names(h->function, f);
     }
-    const bool is_new = s->gpu_share_millis > 0 || s->prefer_count > 0 || s->spread != NULL ||
-                        s->anti_affinity_count > 0;
     const bool fails[FLEET_CHECKS] = {
         [FLEET_CHECK_READY] = !n->facts.ready,
         [FLEET_CHECK_MODE] = n->facts.mode != NODE_MODE_NORMAL,
         [FLEET_CHECK_RESERVED] = n->facts.reserved_for != NULL && !is_own(n, f),
         [FLEET_CHECK_CONFINED] = n->facts.reserved_for == NULL && f->reach == FLEET_REACH_OWN_ONLY,
-        [FLEET_CHECK_VERSION] = is_new && n->facts.reads == 3,
+        [FLEET_CHECK_VERSION] = s->spread != NULL && n->facts.reads == VERSION_OLDEST,
         [FLEET_CHECK_LABELS] = s->require_count > 0 && !has_label(n, f->require),
         [FLEET_CHECK_NETWORK] = s->egress_count > 0 && !n->facts.egress,
         [FLEET_CHECK_GVISOR] = s->isolation != NULL && !n->facts.gvisor,
@@ -325,7 +324,7 @@ static void node_describe(struct world *w, struct node *n)
     n->facts.cpu_millis = alike ? 8000 : UINT64_C(2000) << draw(w, 4);
     n->facts.memory_bytes = UINT64_C(8) << 30 << (alike ? 0 : draw(w, 3));
     n->facts.memory_bytes -= 4096 * draw(w, alike ? 8 : 2);
-    n->facts.reads = one_in(w, 8) ? 3 : 0;
+    n->facts.reads = one_in(w, 8) ? VERSION_OLDEST : VERSION_LATEST;
     n->facts.gvisor = !one_in(w, 3);
     n->facts.no_images = one_in(w, 8);
     n->facts.egress = !one_in(w, 3);

@@ -40,8 +40,6 @@ static void settle(struct world *w)
     struct web_gateway said = {.domain = "",
                                .port = 8443,
                                .certificate = "",
-                               .follows_setting = true,
-                               .serves_ports = true,
                                .blocked_ports = bytes_of(pair, blocked != 0 ? sizeof pair : 0),
                                .blocked_why = "in use",
                                .host = "box"};
@@ -64,8 +62,6 @@ static int setup(void **state)
     world_send = w->core->env.send;
     w->core->env.send = on_send;
     w->alive[1] = true;
-    apply(w, (struct command){.type = COMMAND_CLUSTER_VERSION,
-                              .command_cluster_version = {.version = VERSION_LATEST}});
     apply(w, (struct command){.type = COMMAND_NAMESPACE_PUT,
                               .command_namespace_put = {.name = "shop", .owner = "olga"}});
     core_peer_open(w->core, w->now, GATEWAY, &(struct identity){.role = ROLE_WEB, .name = {"w1"}});
@@ -122,8 +118,7 @@ static void a_port_stays_with_its_function(void **state)
 static void urls_name_the_oldest_gateway_that_is_connected(void **state)
 {
     struct world *w = *state;
-    struct web_gateway said = {
-        .domain = "", .port = 8443, .certificate = "", .serves_ports = true, .host = "added"};
+    struct web_gateway said = {.domain = "", .port = 8443, .certificate = "", .host = "added"};
     const struct message m = {.type = MESSAGE_WEB_LIST_GET,
                               .request = 9,
                               .web_list_get = {.after = "", .gateway = &said}};

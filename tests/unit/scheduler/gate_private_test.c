@@ -5,7 +5,6 @@
 
 static void hidden_becomes_private(struct world *w)
 {
-    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = ACCESS_VERSION_REVIEWS);
     ALICE_DOES(w, NAMESPACE_SET, namespace_set, .name = "hidden", .is_private = "yes",
                .gvisor = "");
 }
@@ -182,7 +181,6 @@ static void the_narrowest_binding_has_its_use_noted_once_a_day(void **state)
 {
     struct world *w = *state;
     const struct catalog *c = core_catalog(w->core);
-    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = ACCESS_VERSION_REVIEWS);
     grant(w, "nobody", "viewer", "cluster");
     const struct access_binding *wide = access_binding_find(&c->access, c->index);
     grant(w, "nobody", "log-reader", "a");

@@ -1,5 +1,4 @@
 /* The gate, by loops over the whole access table: a row that is added is tested with the others. */
-#include "proto/version.h"
 #include "tests/unit/scheduler/gate_world.h"
 
 static void a_person_without_a_binding_is_refused_everywhere(void **state)
@@ -424,7 +423,6 @@ static void report_tells_once_and_adopt_proposes_what_was_used(void **state)
 static void the_leader_records_a_holder_at_the_first_request(void **state)
 {
     struct world *w = *state;
-    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = ACCESS_VERSION_HOLDERS);
     assert_false(ask(w, NOBODY, "nodes", ""));
     world_run(w, 10);
     ALICE_DOES(w, REVOKE, revoke, .what = "user/olga", .reason = "");
@@ -438,7 +436,6 @@ static void the_leader_records_a_holder_at_the_first_request(void **state)
 static void a_newcomer_gets_neither_the_former_holders_results_nor_company(void **state)
 {
     struct world *w = *state;
-    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = ACCESS_VERSION_HOLDERS);
     grant(w, "nobody", "invoker", "a");
     user_spawn(w, NOBODY, 3, &(struct spawn){.function = "a/f"});
     assert_true(read_outcome(w, NOBODY, 3, 0));
@@ -472,7 +469,6 @@ static void ci_create(struct world *w, uint8_t hash)
 static void the_results_of_a_token_survive_a_rotation_but_not_a_revocation(void **state)
 {
     struct world *w = *state;
-    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = VERSION_LATEST);
     ci_create(w, 1);
     user_spawn(w, TOKEN, 3, &(struct spawn){.function = "a/f"});
     world_run(w, 10);
@@ -506,7 +502,6 @@ static bool alerts_have(struct world *w, const char *id)
 static void an_emergency_and_a_lowered_mode_stay_alerts(void **state)
 {
     struct world *w = *state;
-    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = ACCESS_VERSION_HOLDERS);
     ALICE_DOES(w, USER_PUT, user_put, .name = "alice", .change = USER_EMERGENCY);
     ALICE_DOES(w, ACCESS_EMERGENCY, access_emergency, .reason = "fire");
     grant(w, "alice", "root", "cluster");

@@ -48,7 +48,7 @@ static inline void person_open(struct world *w, uint64_t peer, const char *name)
     struct identity who = {.role = ROLE_USER};
     (void)snprintf(who.name.text, sizeof who.name.text, "%s", name);
     core_peer_open(w->core, w->now, peer, &who);
-    core_user_speaks(w->core, peer, ACCESS_VERSION);
+    core_user_takes_notices(w->core, peer);
 }
 
 /* Returns whether the gate has let it through, at once or after its record. */
@@ -110,7 +110,6 @@ static inline void begin(void **state, uint32_t mode)
     person_open(w, ALICE, "alice");
     person_open(w, OLGA, "olga");
     person_open(w, NOBODY, "nobody");
-    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = ACCESS_VERSION);
 }
 
 static inline int setup_founding(void **state)

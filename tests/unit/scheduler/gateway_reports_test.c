@@ -10,7 +10,6 @@ static int setup_gateway(void **state)
 {
     (void)setup_latest(state);
     struct world *w = warm(state);
-    core_agent_speaks(w->core, AGENT, VERSION_LATEST);
     core_peer_open(w->core, w->now, GATEWAY, &(struct identity){.role = ROLE_WEB, .name = {"web"}});
     return 0;
 }

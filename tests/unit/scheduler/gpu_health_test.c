@@ -20,7 +20,6 @@ static void have_gpus(size_t count)
     inventory = (struct gpu_inventory){
         .state = GPU_STATE_OK, .driver = "580", .gpus = gpus, .gpus_count = count, .shared = true};
     agent_open(w, 2);
-    core_agent_speaks(w->core, AGENT_2, VERSION_LATEST);
     agent_register(w, 2, &(struct node_register){.gpu = &inventory, .gpu_count = 1});
     w->alive[2] = true;
     w->unnamed = false;

@@ -163,20 +163,6 @@ static void callers_wait_a_bounded_time_for_an_election(void **state)
         "u1 call_reply 7 UNKNOWN leadership was lost while the call ran; it may have been done\n");
 }
 
-static void an_older_agent_is_not_told_to_cancel_a_call_without_a_caller(void **state)
-{
-    struct world *w = *state;
-    core_agent_speaks(w->core, AGENT_PEERS + 1, 11);
-    w->spec.timeout_ms = 60000;
-    world_deploy(w, "g", 1);
-    user_call(w, 1, 7, "g", "running", 60000);
-    agent_ready(w, 1, 1);
-    forget_lines(w);
-    world_follow(w, "127.0.0.1:2");
-    assert_non_null(strstr(w->text, "call_reply 7 UNKNOWN"));
-    assert_null(strstr(w->text, "cancel"));
-}
-
 /* Agent 1 connects again, and reports v1 as an attempt of that term. */
 static void agent_returns(struct world *w, uint64_t term)
 {
@@ -343,7 +329,6 @@ int main(void)
         LED(an_agent_that_announces_its_exit_gets_no_more_work),
         LED(a_follower_answers_only_the_heartbeats_of_an_exit),
         LED(running_calls_wait_longer_for_such_an_agent),
-        LED(an_older_agent_is_not_told_to_cancel_a_call_without_a_caller),
         LED(a_registration_cancels_only_the_leaders_own_calls_without_a_caller),
     };
     return cmocka_run_group_tests_name("handover", tests, NULL, NULL);

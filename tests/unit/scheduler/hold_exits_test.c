@@ -38,11 +38,7 @@ static void exit_expect(struct world *w)
 /* Hold 1 runs commands in instance 1. Returns the result of its entry point's exit. */
 static struct result have_entry_point(struct world *w)
 {
-    const struct command raise = {.type = COMMAND_CLUSTER_VERSION,
-                                  .command_cluster_version = {.version = HOLD_END_VERSION}};
-    assert_int_equal(world_apply(w, &raise).code, STATUS_OK);
     w->alive[1] = true;
-    core_agent_speaks(w->core, AGENT, HOLD_END_VERSION);
     user_spawn(w, 1, 7, &(struct spawn){.hold = HOLD_EXEC});
     world_run(w, 100);
     for (int confirms = 0; confirms < 2; confirms++) {

@@ -7,7 +7,6 @@
 #include <cmocka.h>
 
 #include "proto/holds.h"
-#include "proto/version.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/model/functions.h"
@@ -25,7 +24,6 @@ static int setup(void **state)
     const int failed = workload_setup(state);
     l = *state;
     l->world->spec.sandbox_max = 100;
-    core_agent_speaks(l->world->core, AGENT, VERSION_LATEST);
     return failed;
 }
 
@@ -229,7 +227,6 @@ static void gpus_of_two_models(void)
 {
     agent_close(l->world, 1);
     agent_open(l->world, 1);
-    core_agent_speaks(l->world->core, AGENT, VERSION_LATEST);
     agent_register(l->world, 1, &(struct node_register){.gpu = &inventory, .gpu_count = 1});
     l->world->spec.gpu_count = 1;
 }

@@ -14,13 +14,6 @@
 
 #include <string.h>
 
-static void cluster_reads_holds(struct world *w)
-{
-    const struct command c = {
-        .type = COMMAND_CLUSTER_VERSION, .by = "", .command_cluster_version = {.version = 3}};
-    assert_int_equal(world_apply(w, &c).code, STATUS_OK);
-}
-
 /* why "": frees it. */
 static void hold_is(struct world *w, const char *why)
 {
@@ -32,7 +25,6 @@ static void hold_is(struct world *w, const char *why)
 static struct world *held(void **state)
 {
     struct world *w = *state;
-    cluster_reads_holds(w);
     w->spec.idle_ms = 60000;
     warm_with(w, 3);
     hold_is(w, "a rehearsal");
@@ -60,7 +52,6 @@ static void spawned_work_waits_until_it_is_freed(void **state)
 static void no_instance_is_started_for_it(void **state)
 {
     struct world *w = *state;
-    cluster_reads_holds(w);
     hold_is(w, "a rehearsal");
     spawn(w, 7, "x");
     world_run(w, 500);
@@ -86,7 +77,6 @@ static void calls_are_answered(void **state)
 static void what_runs_goes_on_and_is_not_tried_again(void **state)
 {
     struct world *w = *state;
-    cluster_reads_holds(w);
     w->spec.idle_ms = 60000;
     warm_with(w, 3);
     spawn(w, 7, "done");
@@ -125,7 +115,6 @@ static void no_schedule_fires_until_it_is_freed(void **state)
 {
     struct world *w = *state;
     struct schedule_spec every = {.name = "tick", .cron = "@every 10s"};
-    cluster_reads_holds(w);
     w->spec.schedules = &every;
     w->spec.schedules_count = 1;
     world_deploy(w, "f", 2);
@@ -161,16 +150,6 @@ static void whoever_asks_is_told_how_to_free_it(void **state)
     hold_is(w, "");
     user_query(w, 11, "invocation", id);
     assert_null(strstr(w->records, text));
-}
-
-static void an_earlier_cluster_refuses_it(void **state)
-{
-    struct world *w = *state;
-    user_admin(w, 5, "setting.set", HOLD_SETTING, "value", "x");
-    assert_non_null(strstr(w->text,
-                           "u1 reply 5 UNSUPPORTED work.hold needs cluster version 3, this "
-                           "cluster has 1: run `skep cluster finalize`\n"));
-    hold_is(w, ""); /* Nothing is there to be overlooked. */
 }
 
 /* ---- A restored state ---- */
@@ -211,7 +190,6 @@ static struct world *empty_leader(void **state)
     user_open(w, 1);
     world_lead(w, WORLD_TERM);
     agent_up(w, 1);
-    cluster_reads_holds(w);
     return w;
 }
 
@@ -269,7 +247,6 @@ int main(void)
         LED(it_can_be_canceled_and_its_deadline_counts),
         LED(no_schedule_fires_until_it_is_freed),
         LED(whoever_asks_is_told_how_to_free_it),
-        LED(an_earlier_cluster_refuses_it),
         EMPTY(a_restored_state_is_held_from_its_first_moment),
         EMPTY(without_a_hold_it_goes_on_at_once),
     };

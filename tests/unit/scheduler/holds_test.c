@@ -32,11 +32,7 @@ static int setup(void **state)
 {
     const int failed = world_setup_led(state);
     struct world *w = *state;
-    const struct command raise = {.type = COMMAND_CLUSTER_VERSION,
-                                  .command_cluster_version = {.version = HOLD_VERSION}};
-    assert_int_equal(world_apply(w, &raise).code, STATUS_OK);
     w->alive[1] = true;
-    core_agent_speaks(w->core, AGENT, HOLD_VERSION);
     return failed;
 }
 
@@ -147,21 +143,14 @@ static void end_expect(struct world *w, unsigned n, enum hold_end end, uint32_t 
     arena_close(&a);
 }
 
-static void an_exit_code_is_stored_once_the_cluster_version_allows_it(void **state)
+static void a_cancel_stores_an_exit_code(void **state)
 {
     struct world *w = *state;
     hold_spawn(w, "a");
-    cancel_with_exit_code(w, 1, "3");
-    end_expect(w, 1, HOLD_END_OTHER, 0);
-
-    const struct command raise = {.type = COMMAND_CLUSTER_VERSION,
-                                  .command_cluster_version = {.version = HOLD_END_VERSION}};
-    assert_int_equal(world_apply(w, &raise).code, STATUS_OK);
-    hold_spawn(w, "b");
-    cancel_with_exit_code(w, 2, "256");
+    cancel_with_exit_code(w, 1, "256");
     has(w, "exit_code must be a number from 0 to 255");
-    cancel_with_exit_code(w, 2, "255");
-    end_expect(w, 2, HOLD_END_EXIT, 255);
+    cancel_with_exit_code(w, 1, "255");
+    end_expect(w, 1, HOLD_END_EXIT, 255);
 }
 
 static void labeled_spawn(struct world *w, const char *key, struct hold_labels labels)
@@ -171,18 +160,10 @@ static void labeled_spawn(struct world *w, const char *key, struct hold_labels l
         &(struct spawn){.hold = HOLD_HANDLER, .key = key, .labels = &labels, .labels_count = 1});
 }
 
-static void labels_allow(struct world *w)
-{
-    const struct command raise = {.type = COMMAND_CLUSTER_VERSION,
-                                  .command_cluster_version = {.version = HOLD_LABELS_VERSION}};
-    assert_int_equal(world_apply(w, &raise).code, STATUS_OK);
-}
-
 static void a_name_belongs_to_one_open_hold_of_an_application(void **state)
 {
     struct world *w = *state;
     const struct hold_labels one = {.application = "a", .name = "one", .tags = ""};
-    labels_allow(w);
     labeled_spawn(w, "k1", one);
     labeled_spawn(w, "k1", one); /* a repeated request */
     has(w, "OK v1 existing");
@@ -195,17 +176,12 @@ static void a_name_belongs_to_one_open_hold_of_an_application(void **state)
     has(w, "spawn_reply 7 OK");
 }
 
-static void tags_are_bounded_and_wait_for_their_cluster_version(void **state)
+static void tags_are_bounded(void **state)
 {
     struct world *w = *state;
     char id[ID_STRING_BYTES], tags[HOLD_TAGS_BYTES_MAX + 2] = "";
     have_held(w, 1, NULL);
     id_format(invocation_n(w, 1), INVOCATION_PREFIX, id);
-    user_admin(w, 1, "sandbox.tag", id, "tags", "a=1");
-    has(w, "needs cluster version 21");
-    labeled_spawn(w, "k", (struct hold_labels){.application = "a", .name = "", .tags = ""});
-    has(w, "needs cluster version 21");
-    labels_allow(w);
     memset(tags, 'x', HOLD_TAGS_BYTES_MAX + 1);
     user_admin(w, 1, "sandbox.tag", id, "tags", tags);
     has(w, "at most 4096 bytes");
@@ -287,20 +263,6 @@ static void why_tells_a_waiting_shell_from_its_function(void **state)
     assert_null(strstr(w->records, "f has 0 instances"));
 }
 
-static void an_older_agent_gets_no_hold(void **state)
-{
-    struct world *w = *state;
-    agent_close(w, 1);
-    agent_open(w, 1);
-    core_agent_speaks(w->core, AGENT, HOLD_VERSION - 1);
-    agent_register_empty(w, 1);
-    hold_spawn(w, NULL);
-    world_run(w, 1000);
-    assert_null(strstr(w->text, "a1 start"));
-    user_query(w, 2, "why", "f");
-    expect_records(w, "too old");
-}
-
 static void open_holds_are_listed_with_their_instances(void **state)
 {
     struct world *w = *state;
@@ -337,18 +299,14 @@ static void node_report(struct world *w, uint64_t term, struct instance_report *
     core_receive(w->core, w->now, AGENT, &m);
 }
 
-static struct world *with_volume(void **state, uint32_t agent_version)
+static struct world *with_volume(void **state)
 {
     static struct volume_use volume = {
         .path = "/v", .cache = "", .directory = "d", .shared = "", .write = true};
     struct world *w = *state;
-    const struct command raise = {.type = COMMAND_CLUSTER_VERSION,
-                                  .command_cluster_version = {.version = HOLD_OPTIONS_VERSION}};
-    assert_int_equal(world_apply(w, &raise).code, STATUS_OK);
     agent_close(w, 1);
     agent_open(w, 1);
     w->alive[1] = true;
-    core_agent_speaks(w->core, AGENT, agent_version);
     node_report(w, WORLD_TERM, NULL);
     w->spec.volumes = &volume;
     w->spec.volumes_count = 1;
@@ -377,7 +335,7 @@ static void is_ready(struct world *w, unsigned instance)
 
 static void a_hold_with_options_gets_only_the_instance_that_was_started_for_it(void **state)
 {
-    struct world *w = with_volume(state, HOLD_OPTIONS_VERSION);
+    struct world *w = with_volume(state);
     customer_spawn(w, "ann");
     has(w, "a1 start i1 f /v/ann\n");
     hold_spawn(w, NULL);
@@ -394,7 +352,7 @@ static void a_hold_with_options_gets_only_the_instance_that_was_started_for_it(v
 
 static void a_dedicated_instance_ends_with_its_hold(void **state)
 {
-    struct world *w = with_volume(state, HOLD_OPTIONS_VERSION);
+    struct world *w = with_volume(state);
     customer_spawn(w, "ann");
     user_on_invocation(w, 8, "invocation.cancel", 1);
     hold_spawn(w, NULL);
@@ -405,7 +363,7 @@ static void a_dedicated_instance_ends_with_its_hold(void **state)
 
 static void a_failed_start_ends_only_its_own_hold(void **state)
 {
-    struct world *w = with_volume(state, HOLD_OPTIONS_VERSION);
+    struct world *w = with_volume(state);
     customer_spawn(w, "ann");
     customer_spawn(w, "bob");
     agent_ended(w, 1, 2, STATUS_IO, "a link");
@@ -419,7 +377,7 @@ static void a_failed_start_ends_only_its_own_hold(void **state)
 
 static void a_new_leader_gives_a_starting_instance_to_no_hold(void **state)
 {
-    struct world *w = with_volume(state, HOLD_OPTIONS_VERSION);
+    struct world *w = with_volume(state);
     customer_spawn(w, "ann");
     struct instance_report r = report_n(w, 1, INSTANCE_STARTING);
     r.hold = HOLD_HANDLER;
@@ -429,29 +387,12 @@ static void a_new_leader_gives_a_starting_instance_to_no_hold(void **state)
     has(w, "a1 stop i1 the leader does not know its sandbox");
 }
 
-static void an_older_agent_gets_no_options(void **state)
-{
-    struct world *w = with_volume(state, HOLD_OPTIONS_VERSION - 1);
-    customer_spawn(w, "ann");
-    world_run(w, 1000);
-    assert_null(strstr(w->text, "a1 start"));
-    user_query(w, 2, "why", "f");
-    expect_records(w, "too old");
-    hold_spawn(w, NULL);
-    world_run(w, 1000);
-    has(w, "a1 start i1 f\n");
-    is_ready(w, 1);
-    has(w, "invoke v2.1 i1");
-    user_on_invocation(w, 8, "sandbox.renew", 2);
-    has(w, "UNSUPPORTED the agent of its node is too old");
-}
-
 static void options_are_checked(void **state)
 {
     static const char *const wrong[] = {"..", ".", "a/b", "/a", "u2+a", "A"};
     customer_spawn(*state, "ann");
     has(*state, "INVALID subdirectory: f has no writable volume");
-    struct world *w = with_volume(state, HOLD_OPTIONS_VERSION);
+    struct world *w = with_volume(state);
     for (size_t k = 0; k < sizeof wrong / sizeof wrong[0]; k++) {
         customer_spawn(w, wrong[k]);
         has(w, "INVALID subdirectory");
@@ -473,7 +414,7 @@ static void left_is(struct world *w, const char *text)
 
 static void a_renewal_outlasts_the_first_timeout_and_a_key_never_shortens(void **state)
 {
-    struct world *w = with_volume(state, HOLD_OPTIONS_VERSION);
+    struct world *w = with_volume(state);
     struct spawn s = {.hold = HOLD_HANDLER, .key = "k", .timeout_ms = 5000, .ttl_ms = 10000};
     char id[ID_STRING_BYTES];
     user_spawn(w, 1, 7, &s);
@@ -499,7 +440,7 @@ static void a_renewal_outlasts_the_first_timeout_and_a_key_never_shortens(void *
 
 static void a_key_does_not_shorten_a_hold_that_started_late(void **state)
 {
-    struct world *w = with_volume(state, HOLD_OPTIONS_VERSION);
+    struct world *w = with_volume(state);
     struct spawn s = {.hold = HOLD_HANDLER, .key = "k", .timeout_ms = 5000};
     user_spawn(w, 1, 7, &s);
     world_run(w, 4000);
@@ -516,11 +457,11 @@ static void a_key_does_not_shorten_a_hold_that_started_late(void **state)
 /* ---- Revisions ---- */
 
 /* Revision 2 is current. Revision 3 is held at 0%, mounts /new, and has the instance i1. */
-static struct world *with_canary(void **state, uint32_t agent_version)
+static struct world *with_canary(void **state)
 {
     static struct volume_use volume = {
         .path = "/new", .cache = "", .directory = "d", .shared = "", .write = true};
-    struct world *w = with_volume(state, agent_version);
+    struct world *w = with_volume(state);
     w->spec.volumes = &volume;
     w->spec.idle_ms = 600000;
     const struct command deploy = {.type = COMMAND_DEPLOY,
@@ -547,7 +488,7 @@ static void revision_spawn(struct world *w, const char *key, const char *revisio
 
 static void each_hold_gets_the_revision_that_it_names(void **state)
 {
-    struct world *w = with_canary(state, HOLD_OPTIONS_VERSION);
+    struct world *w = with_canary(state);
     revision_spawn(w, NULL, "03");
     has(w, "a1 start i2 f /new/x\n");
     hold_spawn(w, NULL);
@@ -567,7 +508,7 @@ static void each_hold_gets_the_revision_that_it_names(void **state)
 
 static void a_hold_names_only_the_current_or_the_canary_revision(void **state)
 {
-    struct world *w = with_canary(state, HOLD_OPTIONS_VERSION);
+    struct world *w = with_canary(state);
     revision_spawn(w, NULL, "01");
     has(w, "NOT_FOUND revision 01 is neither the current revision of f nor its canary");
     revision_spawn(w, NULL, "0");
@@ -581,7 +522,7 @@ static void a_hold_names_only_the_current_or_the_canary_revision(void **state)
 
 static void a_waiting_hold_ends_with_its_revision(void **state)
 {
-    struct world *w = with_canary(state, HOLD_OPTIONS_VERSION);
+    struct world *w = with_canary(state);
     revision_spawn(w, NULL, "03");
     has(w, "a1 start i2 f /new/x\n");
     user_admin(w, 8, "release.abort", "f", "reason", "");
@@ -596,7 +537,7 @@ static void a_waiting_hold_ends_with_its_revision(void **state)
 
 static void a_hold_of_the_canary_outlasts_its_promotion(void **state)
 {
-    struct world *w = with_canary(state, HOLD_OPTIONS_VERSION);
+    struct world *w = with_canary(state);
     revision_spawn(w, NULL, "03");
     user_admin(w, 8, "release.promote", "f", "reason", "");
     world_run(w, 5000);
@@ -606,22 +547,9 @@ static void a_hold_of_the_canary_outlasts_its_promotion(void **state)
     has(w, "invoke v1.1 i2");
 }
 
-static void an_older_agent_gets_no_hold_of_a_revision(void **state)
-{
-    struct world *w = with_canary(state, HOLD_OPTIONS_VERSION - 1);
-    options_spawn(w, NULL, (struct hold_options){.revision = "03"});
-    world_run(w, 1000);
-    assert_null(strstr(w->text, "a1 start"));
-    hold_spawn(w, NULL);
-    world_run(w, 1000);
-    has(w, "a1 start i2 f\n");
-    is_ready(w, 2);
-    has(w, "invoke v2.1 i2");
-}
-
 static void a_hold_is_told_of_a_canary(void **state)
 {
-    struct world *w = with_canary(state, HOLD_OPTIONS_VERSION);
+    struct world *w = with_canary(state);
     revision_spawn(w, NULL, "02");
     is_ready(w, 2);
     held_report(w, 2, invocation_n(w, 1));
@@ -632,7 +560,7 @@ static void a_hold_is_told_of_a_canary(void **state)
 
 static void a_hold_is_not_told_of_a_staged_deploy(void **state)
 {
-    struct world *w = with_volume(state, HOLD_OPTIONS_VERSION);
+    struct world *w = with_volume(state);
     have_held(w, 1, NULL);
     const struct command deploy = {.type = COMMAND_DEPLOY,
                                    .time_ms = w->now.unix_ms,
@@ -683,7 +611,6 @@ static void held_register(struct world *w, uint64_t term, struct id128 hold,
     instance.holder = hold;
     instance.concurrency = 2;
     instance.inflight = 1;
-    core_agent_speaks(w->core, AGENT, HOLD_VERSION);
     core_receive(w->core, w->now, AGENT,
                  &(struct message){.type = MESSAGE_NODE_REGISTER,
                                    .term = term,
@@ -842,8 +769,6 @@ struct restored {
 static struct restored restored_from(void **state, enum restore_kind kind)
 {
     struct world *first = *state;
-    const struct command raise = {.type = COMMAND_CLUSTER_VERSION,
-                                  .command_cluster_version = {.version = HOLD_VERSION}};
     struct buffer backup = {0};
     have_held(first, 1, "a");
     world_snapshot(first, &backup);
@@ -855,9 +780,7 @@ static struct restored restored_from(void **state, enum restore_kind kind)
     w->seed = 1000; /* Its IDs differ from those of the first cluster. */
     world_lead(w, WORLD_TERM);
     user_open(w, 1);
-    assert_int_equal(world_apply(w, &raise).code, STATUS_OK);
     agent_up(w, 2);
-    core_agent_speaks(w->core, AGENT + 1, HOLD_VERSION);
     w->alive[2] = true;
     const struct command restore = {.type = COMMAND_RESTORE,
                                     .by = "",
@@ -944,22 +867,19 @@ int main(void)
         TEST(an_ended_hold_frees_its_key_but_not_from_the_limit),
         TEST(leaving_sandboxes_count_against_the_quota),
         TEST(why_tells_a_waiting_shell_from_its_function),
-        TEST(an_older_agent_gets_no_hold),
         TEST(open_holds_are_listed_with_their_instances),
         TEST(a_hold_with_options_gets_only_the_instance_that_was_started_for_it),
         TEST(a_dedicated_instance_ends_with_its_hold),
         TEST(a_failed_start_ends_only_its_own_hold),
         TEST(a_new_leader_gives_a_starting_instance_to_no_hold),
-        TEST(an_older_agent_gets_no_options),
         TEST(options_are_checked),
         TEST(each_hold_gets_the_revision_that_it_names),
         TEST(a_hold_names_only_the_current_or_the_canary_revision),
         TEST(a_waiting_hold_ends_with_its_revision),
-        TEST(an_exit_code_is_stored_once_the_cluster_version_allows_it),
+        TEST(a_cancel_stores_an_exit_code),
         TEST(a_name_belongs_to_one_open_hold_of_an_application),
-        TEST(tags_are_bounded_and_wait_for_their_cluster_version),
+        TEST(tags_are_bounded),
         TEST(a_hold_of_the_canary_outlasts_its_promotion),
-        TEST(an_older_agent_gets_no_hold_of_a_revision),
         TEST(a_hold_is_told_of_a_canary),
         TEST(a_hold_is_not_told_of_a_staged_deploy),
         TEST(a_renewal_outlasts_the_first_timeout_and_a_key_never_shortens),

@@ -7,7 +7,6 @@
 #include <cmocka.h>
 
 #include "common/function/open_ports.h"
-#include "proto/version.h"
 #include "scheduler/core/base/core_internal.h"
 #include "tests/unit/scheduler/world.h"
 
@@ -40,9 +39,6 @@ static int setup(void **state)
     struct world *w = *state;
     world_send = w->core->env.send;
     w->core->env.send = on_send;
-    const struct command version = {.type = COMMAND_CLUSTER_VERSION,
-                                    .command_cluster_version.version = VERSION_LATEST};
-    assert_int_equal(world_apply(w, &version).code, STATUS_OK);
     held[0] = '\0';
     lists_sent = 0;
     return rc;
@@ -135,32 +131,20 @@ static void no_port_opens_while_a_gateway_is_away(void **state)
     assert_string_equal(held, DATABASE);
 }
 
-static void an_older_agent_gets_no_list(void **state)
-{
-    struct world *w = *state;
-    user_admin(w, 7, "setting.set", "namespace.default.egress", "value", "10.0.0.5:5432");
-    beat_with(w, 0);
-    assert_int_equal(lists_sent, 0);
-    beat(w);
-    assert_int_equal(lists_sent, 1);
-}
-
-static void node_join(struct world *w, unsigned node, uint32_t version)
+static void node_join(struct world *w, unsigned node)
 {
     agent_open(w, node);
-    core_agent_speaks(w->core, AGENT - 1 + node, version);
     agent_register_empty(w, node);
 }
 
 static void a_new_agent_gets_the_list_before_its_first_heartbeat(void **state)
 {
     struct world *w = *state;
-    node_join(w, 2, VERSION_LATEST);
+    node_join(w, 2);
     user_admin(w, 7, "setting.set", "namespace.default.egress", "value", "10.0.0.5:5432");
     world_tick(w, 1000);
-    node_join(w, 3, 20);
     assert_int_equal(lists_sent, 0);
-    node_join(w, 4, VERSION_LATEST);
+    node_join(w, 4);
     assert_string_equal(held, DATABASE);
 }
 
@@ -173,7 +157,6 @@ int main(void)
         LED(the_ports_of_skep_are_never_opened),
         LED(a_port_closes_when_skep_begins_to_use_it),
         LED(no_port_opens_while_a_gateway_is_away),
-        LED(an_older_agent_gets_no_list),
         LED(a_new_agent_gets_the_list_before_its_first_heartbeat),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

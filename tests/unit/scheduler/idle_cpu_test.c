@@ -6,19 +6,16 @@
 
 #include <cmocka.h>
 
-#include "proto/version.h"
 #include "scheduler/core/base/parts.h"
 #include "tests/unit/scheduler/world.h"
 
 #include <string.h>
 
-static void node_returns(struct world *w, struct instance_report *found, size_t count, bool frees)
+static void node_returns(struct world *w, struct instance_report *found, size_t count)
 {
     agent_close(w, 1);
     agent_open(w, 1);
-    agent_register(w, 1,
-                   &(struct node_register){
-                       .idle_frees_cpu = frees, .instances = found, .instances_count = count});
+    agent_register(w, 1, &(struct node_register){.instances = found, .instances_count = count});
     forget_lines(w);
 }
 
@@ -35,10 +32,6 @@ static int setup(void **state)
 {
     (void)world_setup_led(state);
     struct world *w = *state;
-    assert_true(status_is_ok(
-        world_apply(w, &(struct command){.type = COMMAND_CLUSTER_VERSION,
-                                         .command_cluster_version = {.version = VERSION_LATEST}})));
-    node_returns(w, NULL, 0, true);
     w->spec.cpu_millis = WORLD_CPU;
     w->spec.idle_ms = 600000;
     w->spec.timeout_ms = 600000;
@@ -209,23 +202,11 @@ static void a_quota_counts_the_cpu_of_idle_instances(void **state)
     expect_records(w, "the quota namespace.default.cpu is 1, and 1 is in use");
 }
 
-static void on_an_older_agent_idle_instances_reserve_their_cpu(void **state)
-{
-    struct world *w = *state;
-    world_run(w, 1100);
-    struct instance_report found = report_of_f(w, 1);
-    node_returns(w, &found, 1, false);
-    user_call(w, 1, 2, "low", "", 0);
-    world_run(w, 3000);
-    expect(w, "");
-    expect_reserved(w, "cpu_reserved_millis=1000 ");
-}
-
 static void idle_instances_beyond_the_cpu_are_adopted(void **state)
 {
     struct world *w = *state;
     struct instance_report found[] = {report_of_f(w, 1), report_of_f(w, 2), report_of_f(w, 3)};
-    node_returns(w, found, 3, true);
+    node_returns(w, found, 3);
     assert_int_equal(core_stats(w->core).instances_ready, 3);
     expect_reserved(w, "cpu_reserved_millis=1000 ");
     world_run(w, 1100);
@@ -246,7 +227,6 @@ int main(void)
         TEST(an_overbooking_evicts_others_before_the_last_of_a_minimum),
         TEST(the_last_instances_of_two_minimums_share_an_overbooked_node),
         TEST(a_quota_counts_the_cpu_of_idle_instances),
-        TEST(on_an_older_agent_idle_instances_reserve_their_cpu),
         TEST(idle_instances_beyond_the_cpu_are_adopted),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

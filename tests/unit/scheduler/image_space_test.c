@@ -4,7 +4,7 @@
 
 #include "common/store/image_map.h"
 #include "proto/builders.h"
-#include "proto/version.h"
+#include "proto/stored_versions.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/cluster/image_space.h"
 #include "scheduler/core/cluster/uploads.h"
@@ -143,28 +143,17 @@ static const char *drop(uint64_t peer, const char *function, unsigned n)
     return w->text;
 }
 
-static int setup_at(void **state, uint32_t version)
+static int setup_latest(void **state)
 {
     begin(state, ACCESS_ENFORCE);
     w = *state;
     world_tick(w, 10);
-    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = version);
     ALICE_DOES(w, NAMESPACE_PUT, namespace_put, .name = "a", .owner = "olga");
     ALICE_DOES(w, NAMESPACE_PUT, namespace_put, .name = "b", .owner = "bob");
     agent_up(w, 1);
     w->alive[1] = true;
     uploads_store(w->core, 0, 1000 * GIB);
     return 0;
-}
-
-static int setup_latest(void **state)
-{
-    return setup_at(state, VERSION_LATEST);
-}
-
-static int setup_older(void **state)
-{
-    return setup_at(state, IMAGE_LARGE_VERSION - 1);
 }
 
 /* ---- A full quota ---- */
@@ -377,41 +366,22 @@ static void some_node_must_be_large_enough(void **state)
 
 /* ---- Layers over 32 GiB ---- */
 
-static void an_older_cluster_keeps_its_limits(void **state)
+static void a_log_of_version_20_holds_no_layer_over_32_gib(void **state)
 {
     (void)state;
     schedulers_hold(900, 900, 900);
-    assert_int_equal(quota_gib("a"), 64);
+    world_replay_as(w, VERSION_20);
     assert_int_equal(layer_put("a", 1, 33), STATUS_LIMIT);
     assert_int_equal(layer_put("a", 1, 32), STATUS_OK);
 }
 
-static void an_older_cluster_drops_nothing_for_a_large_layer(void **state)
-{
-    (void)state;
-    have_three_versions("50Gi");
-    assert_string_equal(before_upload(32, 32), "12");
-    expect_part(before_upload(33, 33), "needs cluster version 21");
-}
-
-static uint32_t agent_version_for(unsigned layer)
-{
-    const struct function_spec spec = {.name = "a/g",
-                                       .image = "",
-                                       .layers = &(struct pair){"python", pin_n(layer), 0},
-                                       .layers_count = 1};
-    return node_images_version(w->core, &spec);
-}
-
-static void a_large_layer_needs_a_new_agent(void **state)
+static void a_layer_may_exceed_32_gib(void **state)
 {
     (void)state;
     schedulers_hold(900, 900, 900);
     assert_int_equal(layer_put("a", 1, 32), STATUS_OK);
     assert_int_equal(layer_put("a", 2, 33), STATUS_OK);
     assert_int_equal(layer_put("a", 3, 256), STATUS_OK);
-    assert_true(agent_version_for(1) < IMAGE_LARGE_VERSION);
-    assert_int_equal(agent_version_for(2), IMAGE_LARGE_VERSION);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup_latest, world_teardown)
@@ -433,11 +403,9 @@ int main(void)
         TEST(the_default_quota_follows_the_smallest_scheduler),
         TEST(the_leader_and_a_quorum_must_be_large_enough),
         TEST(some_node_must_be_large_enough),
-        cmocka_unit_test_setup_teardown(an_older_cluster_keeps_its_limits, setup_older,
-                                        world_teardown),
-        cmocka_unit_test_setup_teardown(an_older_cluster_drops_nothing_for_a_large_layer,
-                                        setup_older, world_teardown),
-        TEST(a_large_layer_needs_a_new_agent),
+        cmocka_unit_test_setup_teardown(a_log_of_version_20_holds_no_layer_over_32_gib,
+                                        setup_latest, world_teardown),
+        TEST(a_layer_may_exceed_32_gib),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

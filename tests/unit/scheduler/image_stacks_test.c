@@ -1,10 +1,10 @@
 /* Build steps and saved sandboxes in the state and at the gate. An image is known by a number,
  * which is its digest. Image 1 is the shared image "base". ivy and ian are invokers in "a". */
+#include "proto/stored_versions.h"
 #include "tests/unit/scheduler/gate_world.h"
 
 #include "common/store/digest.h"
 #include "proto/builders.h"
-#include "proto/version.h"
 #include "scheduler/core/access/image_rights.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/cluster/save_expiry.h"
@@ -186,7 +186,6 @@ static int setup_stacks(void **state)
     w = *state;
     inventory = "";
     world_tick(w, 10);
-    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = VERSION_LATEST);
     ALICE_DOES(w, NAMESPACE_PUT, namespace_put, .name = "a", .owner = "alice");
     ALICE_DOES(w, NAMESPACE_PUT, namespace_put, .name = "b", .owner = "alice");
     person_open(w, IVY, "ivy");
@@ -213,7 +212,7 @@ static int setup_version_19(void **state)
     begin(state, ACCESS_ENFORCE);
     w = *state;
     inventory = "";
-    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = 19);
+    world_replay_as(w, VERSION_19);
     return 0;
 }
 
@@ -222,7 +221,7 @@ static void the_limit_of_variables_rises_with_version_20(void **state)
     (void)state;
     assert_int_equal(put_with_variables(64), STATUS_OK);
     assert_int_equal(put_with_variables(65), STATUS_LIMIT);
-    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = 20);
+    world_raise(w, VERSION_20);
     assert_int_equal(put_with_variables(192), STATUS_OK);
     assert_int_equal(put_with_variables(193), STATUS_LIMIT);
 }

@@ -6,6 +6,7 @@
 #include <cmocka.h>
 
 #include "proto/codec.h"
+#include "proto/stored_versions.h"
 #include "scheduler/state/catalog.h"
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/image_quota.h"
@@ -236,7 +237,7 @@ static void names_of_images_are_read(void **state)
 
 static void namespaces_begin(struct fixture *f)
 {
-    catalog_version_put(&f->catalog, LAYERS_VERSION);
+    catalog_version_put(&f->catalog, VERSION_10);
     const struct command c = {.type = COMMAND_NAMESPACE_PUT,
                               .by = "user/root",
                               .command_namespace_put = {.name = "shop", .owner = ""}};
@@ -344,9 +345,9 @@ static void only_layers_omit_the_fixed_form_and_only_with_stacks(void **state)
     spec.content_chunks = 1;
     spec.lists.size = 0;
     namespaces_begin(f);
-    catalog_version_put(&f->catalog, LAYER_STACKS_VERSION - 1);
+    catalog_version_put(&f->catalog, VERSION_19);
     assert_int_equal(apply(f, c).code, STATUS_INVALID);
-    catalog_version_put(&f->catalog, LAYER_STACKS_VERSION);
+    catalog_version_put(&f->catalog, VERSION_20);
     assert_int_equal(apply(f, c).code, STATUS_OK);
     spec.name = "root";
     assert_int_equal(apply(f, c).code, STATUS_INVALID);

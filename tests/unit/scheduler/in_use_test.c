@@ -9,7 +9,6 @@
 
 #include "common/store/image_map.h"
 #include "proto/holds.h"
-#include "proto/version.h"
 #include "tests/unit/scheduler/durable_kit.h"
 
 #include <stdio.h>
@@ -66,10 +65,6 @@ static int setup(void **state)
     struct world *w = *state;
     w->alive[1] = true;
     w->spec.idle_ms = w->spec.timeout_ms = w->spec.startup_timeout_ms = HOUR_MS;
-    const struct command rise = {.type = COMMAND_CLUSTER_VERSION,
-                                 .by = "",
-                                 .command_cluster_version = {.version = VERSION_LATEST}};
-    assert_int_equal(world_apply(w, &rise).code, STATUS_OK);
     secret_set(w);
     image_put(w, "", "base", image);
     image_put(w, "default", "packages.python", layer);

@@ -36,9 +36,6 @@ static int setup(void **state)
     (void)world_setup(state);
     struct world *w = *state;
     world_lead(w, WORLD_TERM);
-    const struct command version = {.type = COMMAND_CLUSTER_VERSION,
-                                    .command_cluster_version = {SIZES_VERSION}};
-    assert_int_equal(world_apply(w, &version).code, STATUS_OK);
     user_open(w, 1);
     agent_open(w, 1);
     node_report(w, WORLD_TERM, NULL);
@@ -117,17 +114,6 @@ static void a_report_counts_for_at_most_the_limit(void **state)
     assert_int_equal(reserved_mib(*state), 1024);
 }
 
-static void an_older_agent_is_used_until_the_request_proves_too_small(void **state)
-{
-    struct world *w = *state;
-    const struct fleet_group *group = function_state_find(w->core, "f")->group;
-    const struct fleet_node *node = node_find(w->core, "n1")->placed;
-    core_agent_speaks(w->core, AGENT, SIZES_VERSION - 1);
-    assert_int_equal(fleet_failing_empty(group, node), 0);
-    (void)ready(w, 1, 700 * MIB, "cold");
-    assert_int_equal(fleet_failing_empty(group, node), 1U << FLEET_CHECK_VERSION);
-}
-
 static void the_leader_applies_quotas_whatever_the_client_sends(void **state)
 {
     struct world *w = *state;
@@ -150,8 +136,6 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_new_leader_learns_the_size, setup, world_teardown),
         cmocka_unit_test_setup_teardown(a_report_counts_for_at_most_the_limit, setup,
                                         world_teardown),
-        cmocka_unit_test_setup_teardown(an_older_agent_is_used_until_the_request_proves_too_small,
-                                        setup, world_teardown),
         cmocka_unit_test_setup_teardown(the_leader_applies_quotas_whatever_the_client_sends, setup,
                                         world_teardown),
     };

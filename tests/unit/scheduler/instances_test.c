@@ -421,7 +421,7 @@ static void a_stop_that_is_not_heard_is_repeated(void **state)
  * they stay for an hour. */
 static void fill_with_idle(struct world *w, uint32_t scale_min)
 {
-    w->spec.cpu_millis = 450;
+    w->spec.memory_bytes = w->spec.cpu_millis = 450;
     w->spec.idle_ms = 3600000;
     w->spec.scale_min = scale_min;
     world_deploy(w, "f", 9);

@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "proto/version.h"
 #include "scheduler/state/catalog.h"
 
 enum { HOUR_MS = 3600 * 1000 };
@@ -18,6 +19,9 @@ struct fixture {
     uint64_t index;
     struct errmsg msg;
 };
+
+/* Seven days, less the time that a sweep may take. */
+#define KEPT_MS (7 * DAY_MS - 6 * HOUR_MS)
 
 static enum status_code apply(struct fixture *f, uint64_t time_ms, struct command cmd)
 {
@@ -73,14 +77,14 @@ static uint64_t next_end(const struct fixture *f)
     return jobs_next_end(&f->catalog.jobs);
 }
 
-static void a_result_goes_seven_days_after_the_spawn(void **state)
+static void a_result_goes_within_seven_days_of_the_spawn(void **state)
 {
     (void)state;
     struct fixture f = {.index = 0};
-    version_put(&f, 3);
+    version_put(&f, VERSION_LATEST);
     spawn(&f, 6 * DAY_MS, 7 * DAY_MS);
     end(&f, 5 * DAY_MS, 1, STATUS_OK);
-    assert_int_equal(next_end(&f), 7 * DAY_MS);
+    assert_int_equal(next_end(&f), KEPT_MS);
     catalog_close(&f.catalog);
 }
 
@@ -88,7 +92,7 @@ static void a_short_ttl_counts_from_the_end(void **state)
 {
     (void)state;
     struct fixture f = {.index = 0};
-    version_put(&f, 3);
+    version_put(&f, VERSION_LATEST);
     spawn(&f, 6 * DAY_MS, DAY_MS);
     end(&f, 2 * DAY_MS, 1, STATUS_OK);
     assert_int_equal(next_end(&f), 3 * DAY_MS);
@@ -99,49 +103,35 @@ static void a_redrive_extends_nothing(void **state)
 {
     (void)state;
     struct fixture f = {.index = 0};
-    version_put(&f, 3);
+    version_put(&f, VERSION_LATEST);
     spawn(&f, 6 * DAY_MS, 7 * DAY_MS);
     end(&f, DAY_MS, 1, STATUS_FAILED);
     assert_int_equal(redrive(&f, 2 * DAY_MS), STATUS_OK);
-    assert_int_equal(next_end(&f), 7 * DAY_MS - HOUR_MS);
+    assert_int_equal(next_end(&f), KEPT_MS - HOUR_MS);
     end(&f, 3 * DAY_MS, 2, STATUS_FAILED);
-    assert_int_equal(next_end(&f), 7 * DAY_MS);
+    assert_int_equal(next_end(&f), KEPT_MS);
     catalog_close(&f.catalog);
 }
 
 /* After an outage, or while a leader's clock is days ahead. */
-static void what_ends_too_late_can_be_read_and_redriven_for_an_hour(void **state)
+static void what_ends_too_late_can_be_read_for_an_hour(void **state)
 {
     (void)state;
     struct fixture f = {.index = 0};
     const struct command expire = {.type = COMMAND_EXPIRE, .command_expire = {.max = 10}};
-    version_put(&f, 3);
+    version_put(&f, VERSION_LATEST);
     spawn(&f, 6 * DAY_MS, 7 * DAY_MS);
     assert_int_equal(apply(&f, 9 * DAY_MS, expire), STATUS_OK);
     assert_int_equal(next_end(&f), 9 * DAY_MS + HOUR_MS);
-    assert_int_equal(redrive(&f, 9 * DAY_MS + 1), STATUS_OK);
-    assert_int_equal(next_end(&f), 9 * DAY_MS + HOUR_MS + 1);
-    end(&f, 9 * DAY_MS + 2, 1, STATUS_OK);
-    assert_int_equal(next_end(&f), 9 * DAY_MS + HOUR_MS + 2);
+    assert_int_equal(redrive(&f, 9 * DAY_MS + 1), STATUS_CONFLICT);
+    assert_int_equal(next_end(&f), 9 * DAY_MS + HOUR_MS);
     catalog_close(&f.catalog);
 }
 
-static void what_was_promised_before_the_limit_holds(void **state)
+static void version_1_keeps_its_rule(void **state)
 {
     (void)state;
     struct fixture f = {.index = 0};
-    spawn(&f, 14 * DAY_MS, 7 * DAY_MS);
-    version_put(&f, 3);
-    end(&f, 13 * DAY_MS, 1, STATUS_OK);
-    assert_int_equal(next_end(&f), 20 * DAY_MS);
-    catalog_close(&f.catalog);
-}
-
-static void earlier_versions_keep_their_rule(void **state)
-{
-    (void)state;
-    struct fixture f = {.index = 0};
-    version_put(&f, 2);
     spawn(&f, 6 * DAY_MS, 7 * DAY_MS);
     end(&f, 5 * DAY_MS, 1, STATUS_OK);
     assert_int_equal(next_end(&f), 12 * DAY_MS);
@@ -151,12 +141,11 @@ static void earlier_versions_keep_their_rule(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_result_goes_seven_days_after_the_spawn),
+        cmocka_unit_test(a_result_goes_within_seven_days_of_the_spawn),
         cmocka_unit_test(a_short_ttl_counts_from_the_end),
         cmocka_unit_test(a_redrive_extends_nothing),
-        cmocka_unit_test(what_ends_too_late_can_be_read_and_redriven_for_an_hour),
-        cmocka_unit_test(what_was_promised_before_the_limit_holds),
-        cmocka_unit_test(earlier_versions_keep_their_rule),
+        cmocka_unit_test(what_ends_too_late_can_be_read_for_an_hour),
+        cmocka_unit_test(version_1_keeps_its_rule),
     };
     return cmocka_run_group_tests_name("how long invocations are kept", tests, NULL, NULL);
 }

@@ -3,7 +3,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "scheduler/state/catalog.h"
+#include "proto/version.h"
+#include "scheduler/state/catalog_internal.h"
 
 #include <string.h>
 
@@ -126,11 +127,9 @@ static struct status put_at(struct catalog *c, uint64_t time_ms, uint32_t key, s
 /* One key an hour, until there are KEYS_MAX. */
 static void fill(struct catalog *c, uint32_t version)
 {
-    const struct command raise = {.type = COMMAND_CLUSTER_VERSION,
-                                  .command_cluster_version.version = version};
     struct errmsg msg = {.text = ""};
     applied = 0;
-    assert_true(status_is_ok(catalog_apply(c, ++applied, &raise, &msg)));
+    catalog_version_put(c, version);
     for (uint32_t id = 1; id <= KEYS_MAX; id++) {
         assert_true(status_is_ok(put_at(c, (uint64_t)id * HOUR_MS, id, &msg)));
     }
@@ -143,7 +142,7 @@ static void the_oldest_key_but_the_first_makes_room(void **state)
     struct errmsg msg = {.text = ""};
     struct arena a = {0};
     struct state s;
-    fill(&c, KEYS_DROPPED_VERSION);
+    fill(&c, VERSION_LATEST);
     /* Key 2 sealed until key 3 was there. */
     uint64_t free_ms = 3 * HOUR_MS + (uint64_t)KEYS_USED_MS_MAX;
     assert_int_equal(put_at(&c, free_ms - 1, KEYS_MAX + 1, &msg).code, STATUS_LIMIT);
@@ -168,14 +167,14 @@ static void the_oldest_key_but_the_first_makes_room(void **state)
     catalog_close(&c);
 }
 
-static void members_of_before_keep_all_keys(void **state)
+static void version_1_keeps_all_keys(void **state)
 {
     (void)state;
     struct catalog c = {0};
     struct errmsg msg = {.text = ""};
-    fill(&c, KEYS_DROPPED_VERSION - 1);
+    fill(&c, 1);
     assert_int_equal(put_at(&c, UINT64_C(1) << 50, KEYS_MAX + 1, &msg).code, STATUS_LIMIT);
-    assert_non_null(strstr(msg.text, "needs cluster version 3"));
+    assert_non_null(strstr(msg.text, "needs cluster version 5"));
     catalog_close(&c);
 }
 
@@ -238,7 +237,7 @@ int main(void)
         cmocka_unit_test(what_is_no_wrapped_key_is_refused),
         cmocka_unit_test(there_is_a_most_of_keys),
         cmocka_unit_test(the_oldest_key_but_the_first_makes_room),
-        cmocka_unit_test(members_of_before_keep_all_keys),
+        cmocka_unit_test(version_1_keeps_all_keys),
         cmocka_unit_test(keys_travel_in_snapshots),
         cmocka_unit_test(each_field_of_a_key_is_in_the_digest),
     };

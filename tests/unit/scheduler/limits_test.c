@@ -2,7 +2,7 @@
  * builds judge the same command, so a number that changes makes replicas differ.
  *
  * Does a test fail here? Leave the old number, add the new one with the version of the cluster from
- * which on it holds (CATALOG_VERSION_SPEC_BYTES shows how), and give it a row. */
+ * which on it holds (version 5 shows how), and give it a row. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -12,6 +12,7 @@
 
 #include "common/manifest/packages.h"
 #include "proto/image_run.h"
+#include "proto/stored_versions.h"
 #include "scheduler/core/access/audit.h"
 #include "scheduler/core/cluster/backup_restore.h"
 #include "scheduler/state/backup_spec.h"
@@ -108,18 +109,19 @@ static void limits_of_version_6_stay(void **state)
     assert_int_equal(AUDIT_UNSTORED_BYTES_MAX, 8 << 20);
 }
 
-static void totals_of_all_namespaces_rise_with_version_6(void **state)
+static void totals_of_all_namespaces_rise_with_version_10(void **state)
 {
     (void)state;
-    const struct catalog five = {.cluster_version = 5}, six = {.cluster_version = 6};
+    const struct catalog five = {.cluster_version = VERSION_5},
+                         ten = {.cluster_version = VERSION_10};
     assert_int_equal(namespaces_total_max(&five, STORED_API_TOKENS), 10000);
-    assert_int_equal(namespaces_total_max(&six, STORED_API_TOKENS), 20000);
+    assert_int_equal(namespaces_total_max(&ten, STORED_API_TOKENS), 20000);
     assert_int_equal(namespaces_total_max(&five, STORED_JOIN_TOKENS), 1000);
-    assert_int_equal(namespaces_total_max(&six, STORED_JOIN_TOKENS), 2000);
+    assert_int_equal(namespaces_total_max(&ten, STORED_JOIN_TOKENS), 2000);
     assert_int_equal(namespaces_total_max(&five, STORED_BINDINGS), 50000);
-    assert_int_equal(namespaces_total_max(&six, STORED_BINDINGS), 99000);
+    assert_int_equal(namespaces_total_max(&ten, STORED_BINDINGS), 99000);
     assert_int_equal(namespaces_users_max(&five), 50000);
-    assert_int_equal(namespaces_users_max(&six), 100000);
+    assert_int_equal(namespaces_users_max(&ten), 100000);
 }
 
 static bool override_fits(enum scale_bound bound, uint32_t value)
@@ -192,7 +194,7 @@ int main(void)
         cmocka_unit_test(limits_of_secrets_stay),
         cmocka_unit_test(limits_of_access_stay),
         cmocka_unit_test(limits_of_version_6_stay),
-        cmocka_unit_test(totals_of_all_namespaces_rise_with_version_6),
+        cmocka_unit_test(totals_of_all_namespaces_rise_with_version_10),
         cmocka_unit_test(limits_of_version_7_stay),
         cmocka_unit_test(limits_of_version_8_stay),
         cmocka_unit_test(limits_of_version_20_stay),

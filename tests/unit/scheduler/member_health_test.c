@@ -133,16 +133,6 @@ static void data_is_lost_only_if_the_leader_lacks_it_too(void **state)
     assert_int_equal(without(3), REMOVAL_SAFE);
 }
 
-static void an_older_scheduler_is_as_complete_as_the_leader(void **state)
-{
-    (void)state;
-    h->members[1].older = true;
-    h->members[1].storage = (struct member_storage){.received_us = 0};
-    assert_int_equal(without(3), REMOVAL_SAFE);
-    lacks(1);
-    assert_int_equal(without(3), REMOVAL_AT_RISK);
-}
-
 static void a_full_leader_hands_over_to_the_best_voter(void **state)
 {
     (void)state;
@@ -206,7 +196,6 @@ int main(void)
         TEST(new_data_has_a_grace_period_except_for_removals),
         TEST(a_new_member_has_no_grace_period),
         TEST(data_is_lost_only_if_the_leader_lacks_it_too),
-        TEST(an_older_scheduler_is_as_complete_as_the_leader),
         TEST(a_full_leader_hands_over_to_the_best_voter),
         TEST(equal_disks_do_not_pass_leadership_around),
         TEST(the_disk_alert_comes_before_refusals),

@@ -6,7 +6,6 @@
 
 #include <cmocka.h>
 
-#include "proto/version.h"
 #include "scheduler/core/cluster/namespace_deletions.h"
 #include "tests/unit/scheduler/world.h"
 
@@ -31,8 +30,6 @@ static int setup(void **state)
 {
     (void)world_setup_led(state);
     struct world *w = *state;
-    apply(w, (struct command){.type = COMMAND_CLUSTER_VERSION,
-                              .command_cluster_version = {.version = VERSION_LATEST}});
     create(w, "team");
     w->spec.timeout_ms = 60000;
     w->spec.snapshot = "memory";

@@ -28,13 +28,6 @@ static inline enum status_code apply(struct world *w, struct command cmd)
     return core_apply(w->core, w->now, ++w->index, &cmd, &msg).code;
 }
 
-static inline void version(struct world *w, uint32_t number)
-{
-    assert_int_equal(apply(w, (struct command){.type = COMMAND_CLUSTER_VERSION,
-                                               .command_cluster_version = {.version = number}}),
-                     STATUS_OK);
-}
-
 static inline void create(struct world *w, const char *name)
 {
     assert_int_equal(
@@ -43,23 +36,15 @@ static inline void create(struct world *w, const char *name)
         STATUS_OK);
 }
 
-static inline int setup_old(void **state)
+static inline int setup(void **state)
 {
     (void)world_setup(state);
     struct world *w = *state;
     stored_chunks = 0;
     world_lead(w, WORLD_TERM);
     user_open(w, 1);
-    version(w, NAMESPACE_LIMITS_VERSION - 1);
     create(w, "shop");
     create(w, "bank");
-    return 0;
-}
-
-static inline int setup(void **state)
-{
-    (void)setup_old(state);
-    version(*state, NAMESPACE_LIMITS_VERSION);
     return 0;
 }
 

@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "proto/stored_versions.h"
 #include "scheduler/core/base/state_size.h"
 #include "tests/unit/scheduler/namespace_kit.h"
 
@@ -120,9 +121,10 @@ static void a_namespace_without_its_own_limit_has_the_default(void **state)
     assert_int_equal(jobs_namespace_find(&catalog(w)->jobs, "bank/f")->queued_max, 0);
 }
 
-static void an_older_cluster_applies_commands_as_before(void **state)
+static void a_log_of_version_5_replays_with_its_limits(void **state)
 {
     struct world *w = *state;
+    world_replay_as(w, VERSION_5);
     assert_int_equal(fill(w, "shop", add_large_secret), 2048);
     assert_int_equal(add_secret(w, "bank", 0), STATUS_LIMIT);
     assert_int_equal(add_large_secret(w, "shop", 0), STATUS_LIMIT);
@@ -191,11 +193,12 @@ static enum status_code restore_begin(struct world *w, uint64_t total)
                                   .command_restore = {.total = total, .data = bytes_of(zeros, 1)}});
 }
 
-static void the_largest_state_can_be_restored_since_version_6(void **state)
+static void the_largest_state_can_be_restored_since_version_10(void **state)
 {
     struct world *w = *state;
+    world_replay_as(w, VERSION_5);
     assert_int_equal(restore_begin(w, (1 << 30) + 1), STATUS_LIMIT);
-    version(w, NAMESPACE_LIMITS_VERSION);
+    world_raise(w, VERSION_10);
     assert_int_equal(restore_begin(w, STATE_SIZE_OUTPUTS_BYTES_MAX), STATUS_OK);
 }
 
@@ -286,14 +289,14 @@ int main(void)
         TEST(a_full_history_is_redeployed_at_the_bound),
         TEST(fixed_keys_and_limits_of_namespaces_always_fit),
         TEST(a_namespace_without_its_own_limit_has_the_default),
-        cmocka_unit_test_setup_teardown(an_older_cluster_applies_commands_as_before, setup_old,
+        cmocka_unit_test_setup_teardown(a_log_of_version_5_replays_with_its_limits, setup,
                                         world_teardown),
         TEST(uploads_without_a_deploy_leave_capacity_and_are_collected),
         TEST(the_state_fits_a_snapshot_whatever_grows_last),
         cmocka_unit_test_setup_teardown(no_attempt_starts_whose_output_a_snapshot_could_not_hold,
                                         world_setup_led, world_teardown),
-        cmocka_unit_test_setup_teardown(the_largest_state_can_be_restored_since_version_6,
-                                        setup_old, world_teardown),
+        cmocka_unit_test_setup_teardown(the_largest_state_can_be_restored_since_version_10, setup,
+                                        world_teardown),
         TEST(a_long_import_or_restore_keeps_its_chunks),
         TEST(a_follower_takes_no_code_from_a_user),
         TEST(deployed_code_counts_once_under_a_new_leader),

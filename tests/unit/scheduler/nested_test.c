@@ -8,7 +8,6 @@
 
 #include "proto/nested.h"
 #include "proto/routed.h"
-#include "proto/version.h"
 #include "scheduler/core/access/permits.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/nested_deadlocks.h"
@@ -73,13 +72,8 @@ static int setup(void **state)
 {
     (void)world_setup_led(state);
     struct world *w = *state;
-    apply(w, (struct command){.type = COMMAND_CLUSTER_VERSION,
-                              .command_cluster_version = {VERSION_LATEST}});
     apply(w, (struct command){.type = COMMAND_NAMESPACE_PUT,
                               .command_namespace_put = {.name = "shop", .owner = "user2"}});
-    agent_close(w, 1);
-    agent_open(w, 1);
-    agent_register(w, 1, &(struct node_register){.idle_frees_cpu = true});
     w->spec.idle_ms = w->spec.timeout_ms = w->spec.startup_timeout_ms = 600000;
     world_deploy(w, "child", 2);
     world_deploy(w, "shop/child", 3);
@@ -617,8 +611,6 @@ static int setup_enforced(void **state)
     struct world *w = *state = world_new(&config);
     world_lead(w, WORLD_TERM);
     user_open(w, 2);
-    apply(w, (struct command){.type = COMMAND_CLUSTER_VERSION,
-                              .command_cluster_version = {VERSION_LATEST}});
     world_tick(w, 10);
     apply(w, (struct command){.type = COMMAND_NAMESPACE_PUT,
                               .command_namespace_put = {.name = "shop", .owner = "user2"}});

@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "proto/version.h"
 #include "scheduler/state/catalog_restore.h"
 #include "scheduler/state/node_labels.h"
 #include "scheduler/state/pools.h"
@@ -21,16 +22,6 @@ static struct pair zone_a = {.key = "zone", .value = "a"};
 static void must(struct world *w, const struct command *cmd)
 {
     assert_int_equal(world_apply(w, cmd).code, STATUS_OK);
-}
-
-static int setup(void **state)
-{
-    (void)world_setup_led(state);
-    const struct command latest = {
-        .type = COMMAND_CLUSTER_VERSION, .by = "", .command_cluster_version.version = 7};
-    (void)world_apply(*state, &latest);
-    forget_lines(*state);
-    return 0;
 }
 
 static void label(struct world *w, const char *node, const char *key, const char *value)
@@ -174,7 +165,7 @@ static void labels_survive_a_snapshot_and_a_backup_restore(void **state)
     label(w, "n1", "data", "phi");
     struct arena a = {0};
     struct state s;
-    struct catalog copy = {0}, restored = {.cluster_version = 7};
+    struct catalog copy = {0}, restored = {.cluster_version = VERSION_LATEST};
     assert_int_equal(catalog_export(core_catalog(w->core), &a, &s).code, STATUS_OK);
     assert_int_equal(catalog_import(&copy, &s, NULL).code, STATUS_OK);
     assert_int_equal(catalog_digest(&copy), catalog_digest(core_catalog(w->core)));
@@ -261,7 +252,7 @@ static void a_new_leader_moves_a_misplaced_instance(void **state)
     expect(w, "a1 stop i1 its node lacks a required label\n");
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, world_setup_led, world_teardown)
 
 int main(void)
 {

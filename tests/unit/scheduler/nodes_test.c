@@ -46,14 +46,14 @@ static void agents_are_told_who_leads_and_what_is_revoked(void **state)
     const struct command revoke = {.type = COMMAND_REVOKE,
                                    .command_revoke = {.what = "agent/n9", .reason = ""}};
     (void)world_apply(w, &revoke);
-    expect(w, "a1 lead term=5 s1=127.0.0.1:1 -agent/n9\na2 lead term=5 s1=127.0.0.1:1 -agent/n9\n");
+    expect(w, "a1 revocation agent/n9\na2 revocation agent/n9\n");
+    agent_open(w, 3);
+    expect(w, "a3 lead term=5 s1=127.0.0.1:1 -agent/n9\n");
 }
 
 static void agents_hear_who_has_a_name_now(void **state)
 {
     struct world *w = *state;
-    const struct command raise = {.type = COMMAND_CLUSTER_VERSION,
-                                  .command_cluster_version.version = CATALOG_VERSION_NAMES};
     const struct command token = {
         .type = COMMAND_TOKEN_CREATE,
         .command_token_create = {
@@ -64,14 +64,13 @@ static void agents_hear_who_has_a_name_now(void **state)
             .id = "t", .role = "agent", .name = "n9", .family = "4f00112233445566"}};
     const struct command admit = {.type = COMMAND_NODE_ADMIT, .command_node_admit.name = "n9"};
     const struct command remove = {.type = COMMAND_NODE_REMOVE, .command_node_remove.name = "n9"};
-    (void)world_apply(w, &raise);
     (void)world_apply(w, &token);
     (void)world_apply(w, &admit);
     expect(w, "");
     (void)world_apply(w, &remove);
-    expect(w, "a1 lead term=5 -agent/n9\n");
+    expect(w, "a1 revocation agent/n9\n");
     (void)world_apply(w, &use);
-    expect(w, "a1 lead term=5 -agent/n9#4f00112233445566\n");
+    expect(w, "a1 revocation agent/n9#4f00112233445566\n");
 }
 
 static void a_follower_commands_nobody(void **state)
@@ -562,6 +561,7 @@ static void a_removed_node_is_lost_at_once_and_forgotten_when_it_goes(void **sta
     expect(w, "a1 cancel v2.1 i1 the caller is gone\n"
               "u1 call_reply 2 UNKNOWN node n1 was lost (removed by an operator); the call may "
               "have been done\n"
+              "a1 revocation agent/n1\n"
               "u1 reply 3 OK\n");
     assert_int_equal(core_stats(w->core).nodes_ready, 0);
     assert_int_equal(core_node_peer(w->core, "n1"), 101);
@@ -626,7 +626,7 @@ static void a_node_gets_work_once_it_has_started_a_cell(void **state)
     forget_lines(w);
 }
 
-/* An agent that does not say can, as those of before. */
+/* An agent that names no obstacle can. */
 static void functions_with_an_image_go_where_it_can_be_mounted(void **state)
 {
     struct world *w = *state;
@@ -695,13 +695,11 @@ static void register_at(struct world *w, unsigned n, const char *address, uint64
 }
 
 /* Node n joins, and gets one of the instances that wait. */
-static void relay_up(struct world *w, unsigned n, uint32_t version)
+static void relay_up(struct world *w, unsigned n)
 {
-    enum { AGENT_PEERS = 100 };
     char address[32];
     (void)snprintf(address, sizeof address, "10.0.0.%u:7401", n);
     agent_open(w, n);
-    core_agent_speaks(w->core, AGENT_PEERS + n, version);
     forget_lines(w);
     agent_register(w, n, &(struct node_register){.address = address});
     world_tick(w, 100);
@@ -714,18 +712,16 @@ static void nodes_that_start_together_form_a_chain(void **state)
     w->spec.cpu_millis = WORLD_CPU;
     w->spec.scale_min = w->spec.scale_max = 6;
     deploy_with_image(w);
-    relay_up(w, 2, 21);
+    relay_up(w, 2);
     assert_non_null(strstr(w->text, "a2 start i1 p\n"));
-    relay_up(w, 3, 21);
+    relay_up(w, 3);
     assert_non_null(strstr(w->text, "a3 start i2 p image from n2=10.0.0.2:7401\n"));
-    relay_up(w, 4, 20); /* An older agent cannot relay. */
-    assert_non_null(strstr(w->text, "a4 start i3 p\n"));
-    relay_up(w, 5, 21);
-    assert_non_null(strstr(w->text, "a5 start i4 p image from n3=10.0.0.3:7401\n"));
+    relay_up(w, 5);
+    assert_non_null(strstr(w->text, "a5 start i3 p image from n3=10.0.0.3:7401\n"));
     agent_close(w, 5);
-    relay_up(w, 6, 21);
+    relay_up(w, 6);
     world_tick(w, 2000);
-    assert_non_null(strstr(w->text, "a6 start i5 p\n"));
+    assert_non_null(strstr(w->text, "a6 start i4 p\n"));
     forget_lines(w);
 }
 

@@ -7,7 +7,6 @@
 
 #include <cmocka.h>
 
-#include "proto/version.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/scaling/instance_health.h"
 #include "tests/unit/scheduler/durable_kit.h"
@@ -18,10 +17,6 @@ static int setup(void **state)
 {
     const int rc = world_setup_led(state);
     struct world *w = *state;
-    const struct command latest = {.type = COMMAND_CLUSTER_VERSION,
-                                   .by = "",
-                                   .command_cluster_version = {.version = VERSION_LATEST}};
-    assert_int_equal(world_apply(w, &latest).code, STATUS_OK);
     w->spec.idle_ms = 600000;
     return rc;
 }

@@ -5,6 +5,7 @@
 #include "proto/builders.h"
 #include "proto/routed.h"
 #include "scheduler/core/access/gate.h"
+#include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/open_work.h"
 
 #define SERIAL FAMILY "0000000000000001"
@@ -12,7 +13,7 @@
 #define HASH ((struct digest){{1}})
 #define OTHER_HASH ((struct digest){{2}})
 
-enum { OWNER = 30, SUCCESSOR = 31, STEP_MS = 500, SHORT_MS = 8000, BEFORE_OPENERS = 19 };
+enum { OWNER = 30, SUCCESSOR = 31, STEP_MS = 500, SHORT_MS = 8000 };
 
 static char running[256]; /* names the combination */
 
@@ -354,19 +355,17 @@ static const struct work works[] = {
     {"installer", "shop/skep.install", HOLD_EXEC, 0},
 };
 
-static struct world *world_for(void **state, const struct work *k, uint32_t version)
+static struct world *world_for(void **state, const struct work *k)
 {
     static struct secret_use use = {.name = "db", .env = ""};
     begin(state, ACCESS_ENFORCE);
     struct world *w = *state;
     world_tick(w, 1000);
-    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = version);
     ALICE_DOES(w, NAMESPACE_PUT, namespace_put, .name = "shop", .owner = "olga");
     grant(w, "bob", "root", "cluster");
     secret_set(w, "old");
     agent_open(w, 1);
     agent_register(w, 1, &(struct node_register){.answers_former = true});
-    core_agent_speaks(w->core, AGENT, VERSION_LATEST);
     w->spec.idle_ms = w->spec.timeout_ms = w->spec.startup_timeout_ms = LONG_MS;
     w->spec.secrets = &use;
     w->spec.secrets_count = 1;
@@ -447,7 +446,7 @@ static void node_report(struct world *w, const struct work *k)
 
 /* ---- The table ---- */
 
-enum { SETS_SECRET = 1, CHANGES_LEADER = 2, OLDER_CLUSTER = 4, VARIANTS = 8 };
+enum { SETS_SECRET = 1, CHANGES_LEADER = 2, WITHOUT_OPENER = 4, VARIANTS = 8 };
 
 static void expect_end(struct world *w, const struct work *k, const char *reason)
 {
@@ -465,11 +464,26 @@ static void expect_end(struct world *w, const struct work *k, const char *reason
     has(w, reason);
 }
 
+static struct status (*world_propose)(void *data, uint64_t ticket, const struct command *c);
+
+/* A hold that a release before 0.2.0 has stored has no opener. */
+static struct status propose_without_opener(void *data, uint64_t ticket, const struct command *c)
+{
+    struct command stored = *c;
+    if (stored.type == COMMAND_SPAWN) {
+        stored.command_spawn.opener_count = 0;
+    }
+    return world_propose(data, ticket, &stored);
+}
+
 static void combination_run(const struct way *y, const struct work *k, unsigned variant)
 {
     void *state;
-    struct world *w =
-        world_for(&state, k, (variant & OLDER_CLUSTER) != 0 ? BEFORE_OPENERS : VERSION_LATEST);
+    struct world *w = world_for(&state, k);
+    if ((variant & WITHOUT_OPENER) != 0) {
+        world_propose = w->core->env.propose;
+        w->core->env.propose = propose_without_opener;
+    }
     (void)snprintf(running, sizeof running, "%s; %s; variant %u", y->name, k->name, variant);
     const bool is_short = y->change == expire || y->change == log_in_again || y->change == renew;
     y->give(w, is_short ? SHORT_MS : LONG_MS);
@@ -509,7 +523,7 @@ static void all_work_ends_with_its_right_and_gets_no_later_secret(void **state)
     (void)state;
     for (const struct way *y = ways; y < ways + COUNT(ways); y++) {
         for (const struct work *k = works; k < works + COUNT(works); k++) {
-            for (unsigned v = 0; v < (y->needs_opener ? OLDER_CLUSTER : VARIANTS); v++) {
+            for (unsigned v = 0; v < (y->needs_opener ? WITHOUT_OPENER : VARIANTS); v++) {
                 combination_run(y, k, v);
             }
         }
@@ -523,7 +537,7 @@ static void the_lanes_of_an_upload_end_with_its_right(void **unused)
     (void)unused;
     for (const struct way *y = ways; y < ways + COUNT(ways); y++) {
         void *state;
-        struct world *w = world_for(&state, &works[STREAM], VERSION_LATEST);
+        struct world *w = world_for(&state, &works[STREAM]);
         (void)snprintf(running, sizeof running, "%s; upload", y->name);
         y->give(w, y->change == expire ? SHORT_MS : LONG_MS);
         require(w, gate_may_upload(w->core, w->now, OWNER), "lanes");
@@ -540,7 +554,7 @@ static void the_lanes_of_an_upload_end_with_its_right(void **unused)
 
 static struct world *with_token(void **state, unsigned kind)
 {
-    struct world *w = world_for(state, &works[kind], VERSION_LATEST);
+    struct world *w = world_for(state, &works[kind]);
     api_token(w, LONG_MS);
     work_open(w, &works[kind]);
     return w;
@@ -575,7 +589,7 @@ static void a_new_token_with_the_same_hash_is_another_owner(void **state)
 
 static void a_waiting_hold_gets_no_instance_after_its_right(void **state)
 {
-    struct world *w = world_for(state, &works[SANDBOX], VERSION_LATEST);
+    struct world *w = world_for(state, &works[SANDBOX]);
     api_token(w, LONG_MS);
     work_ask(w, &works[SANDBOX], OWNER);
     run(w, STEP_MS);
@@ -589,7 +603,7 @@ static void a_waiting_hold_gets_no_instance_after_its_right(void **state)
 
 static void an_invoker_loses_its_sandbox_with_the_sandbox_section(void **state)
 {
-    struct world *w = world_for(state, &works[SANDBOX], VERSION_LATEST);
+    struct world *w = world_for(state, &works[SANDBOX]);
     grant(w, "kim", "invoker", "shop");
     certificate_open(w, LONG_MS);
     work_open(w, &works[SANDBOX]);
@@ -604,7 +618,7 @@ static void an_invoker_loses_its_sandbox_with_the_sandbox_section(void **state)
 
 static void an_invoker_loses_its_sandbox_when_the_section_excludes_invokers(void **state)
 {
-    struct world *w = world_for(state, &works[SANDBOX], VERSION_LATEST);
+    struct world *w = world_for(state, &works[SANDBOX]);
     grant(w, "kim", "invoker", "shop");
     certificate_open(w, LONG_MS);
     work_open(w, &works[SANDBOX]);
@@ -616,7 +630,7 @@ static void an_invoker_loses_its_sandbox_when_the_section_excludes_invokers(void
 
 static void an_invoker_gets_no_sandbox_of_a_canary_that_excludes_invokers(void **state)
 {
-    struct world *w = world_for(state, &works[SANDBOX], VERSION_LATEST);
+    struct world *w = world_for(state, &works[SANDBOX]);
     grant(w, "kim", "invoker", "shop");
     certificate_open(w, LONG_MS);
     w->spec.sandbox_invokers = "no";

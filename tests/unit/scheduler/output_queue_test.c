@@ -21,11 +21,6 @@ static int setup(void **state)
 {
     (void)world_setup_led(state);
     struct world *w = *state;
-    const struct command c = {.type = COMMAND_CLUSTER_VERSION,
-                              .by = "",
-                              .command_cluster_version = {.version = PART_LIST_VERSION}};
-    assert_int_equal(world_apply(w, &c).code, STATUS_OK);
-    core_agent_speaks(w->core, AGENT, PART_LIST_VERSION);
     w->spec.idle_ms = w->spec.timeout_ms = 3600000;
     w->spec.scale_max = 1;
     w->spec.concurrency = 2;

@@ -6,23 +6,16 @@
 
 #include <cmocka.h>
 
+#include "proto/stored_versions.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/evictions.h"
 #include "scheduler/core/invocations/unstored.h"
 #include "scheduler/core/model/blockages.h"
 #include "tests/unit/scheduler/durable_kit.h"
 
-static void version(struct world *w, uint32_t number)
-{
-    const struct command c = {
-        .type = COMMAND_CLUSTER_VERSION, .by = "", .command_cluster_version = {.version = number}};
-    assert_int_equal(world_apply(w, &c).code, STATUS_OK);
-}
-
 static struct world *latest(void **state)
 {
     struct world *w = *state;
-    version(w, 6);
     w->spec.idle_ms = 600000;
     w->spec.scale_max = 1;
     warm_with(w, 0);
@@ -188,16 +181,6 @@ static void a_release_deletes_the_output_and_keeps_the_key(void **state)
     expect(w, "u1 outcome 8 NOT_FOUND the invocation is done, and its output was released\n");
 }
 
-static void an_earlier_cluster_refuses_a_release(void **state)
-{
-    struct world *w = warm(state);
-    version(w, 5);
-    spawn(w, 7, "x");
-    stored(w, 2);
-    release(w, 2, "");
-    assert_non_null(strstr(w->text, "UNSUPPORTED releasing an output needs cluster version 6"));
-}
-
 /* v2 to v5 are done; all but v2 are evictable. */
 static struct world *with_evictable(void **state)
 {
@@ -288,6 +271,7 @@ static void failure_send(struct world *w, uint32_t attempt, struct result r)
 static void a_dead_letter_keeps_its_output_until_it_is_redriven(void **state)
 {
     struct world *w = latest(state);
+    world_replay_as(w, VERSION_19);
     user_spawn(w, 1, 7, &(struct spawn){0});
     struct result small = large(w, 2);
     small.output_ref = (struct digest){{0}};
@@ -295,8 +279,8 @@ static void a_dead_letter_keeps_its_output_until_it_is_redriven(void **state)
     failure_send(w, 1, small);
     forget_lines(w);
     user_outcome(w, 1, 8, 2, 0);
-    expect(w, "u1 outcome 8 v2 dead FAILED no, \n"); /* Older replicas would not keep it. */
-    version(w, 20);
+    expect(w, "u1 outcome 8 v2 dead FAILED no, \n"); /* Version 19 did not keep it. */
+    world_raise(w, VERSION_20);
     user_on_invocation(w, 9, "dead.redrive", 2);
     failure_send(w, 2, small);
     forget_lines(w);
@@ -323,7 +307,6 @@ int main(void)
         LED(a_canceled_invocation_no_longer_blocks),
         LED(an_attempt_that_is_registered_as_finished_does_not_run_again),
         LED(a_release_deletes_the_output_and_keeps_the_key),
-        LED(an_earlier_cluster_refuses_a_release),
         LED(the_oldest_evictable_outputs_go_when_space_is_needed),
         LED(another_namespace_evicts_only_from_full_stores),
         LED(releases_survive_a_snapshot),

@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "proto/version.h"
 #include "scheduler/core/access/audit.h"
 #include "scheduler/server/archive/audit_internal.h"
 #include "tests/unit/scheduler/world.h"
@@ -28,7 +29,7 @@ static struct member {
 } follower, leader;
 
 static struct replica_status raft; /* as the follower sees it */
-static struct session to_leader = {.speaks = {.max = AUDIT_VERSION}};
+static struct session to_leader = {.speaks = {.max = VERSION_LATEST}};
 
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names */
 struct replica_status __wrap_replica_status(const struct replica *r);
@@ -60,8 +61,7 @@ void __wrap_session_send(struct server *s, struct session *to, const struct mess
 
 static void member_open(struct member *m, struct name id)
 {
-    void *world = NULL;
-    assert_int_equal(world_setup(&world), 0);
+    struct world *world = world_new_empty(&(struct core_config){0});
     *m = (struct member){.world = world, .data = "/tmp/skep-owed-XXXXXX", .config = {.id = id}};
     m->config.data = mkdtemp(m->data);
     assert_non_null(m->config.data);
@@ -97,10 +97,7 @@ static void member_close(struct member *m)
 
 static void replay(const struct member *m)
 {
-    const struct command cmd = {.type = COMMAND_CLUSTER_VERSION,
-                                .by = "user/alice",
-                                .command_cluster_version = {.version = AUDIT_VERSION}};
-    assert_int_equal(world_apply(m->world, &cmd).code, STATUS_OK);
+    world_raise(m->world, VERSION_LATEST);
 }
 
 static void follower_sees(uint64_t leader_id, uint64_t commit_index)

@@ -22,20 +22,11 @@ static void said(struct world *w, const char *text)
     core_check(w->core);
 }
 
-static void version(struct world *w, uint32_t number)
-{
-    const struct command c = {
-        .type = COMMAND_CLUSTER_VERSION, .by = "", .command_cluster_version = {.version = number}};
-    assert_int_equal(world_apply(w, &c).code, STATUS_OK);
-}
-
 /* i1 is warm, and its call was v1. */
 static int setup(void **state)
 {
     (void)world_setup_led(state);
     struct world *w = *state;
-    version(w, PART_LIST_VERSION);
-    core_agent_speaks(w->core, AGENT, PART_LIST_VERSION);
     w->spec.idle_ms = w->spec.timeout_ms = 3600000;
     w->spec.scale_max = 1;
     warm_with(w, 1);
@@ -433,33 +424,6 @@ static void unfinished_uploads_are_limited(void **state)
     expect_records(w, "resource=uploads used=1024 limit=1024\n");
 }
 
-static void an_older_agent_gets_only_small_inputs(void **state)
-{
-    struct world *w = *state;
-    core_agent_speaks(w->core, AGENT, PART_LIST_VERSION - 1);
-    upload(w, "a", 10);
-    spawn_upload(w, 1, "a", "");
-    expect(w, "u1 spawn_reply 7 OK v2\n");
-    char id[ID_STRING_BYTES];
-    id_format(invocation_n(w, 2), INVOCATION_PREFIX, id);
-    user_query(w, 9, "why", id);
-    expect_records(w, "its input is over 4 MiB, and the agent of n1 is too old");
-    spawn(w, 8, "small");
-    said(w, "a1 invoke v3.1 i1 small");
-    agent_durable_result(w, 1, 3, 1, 1, STATUS_OK, "");
-    core_agent_speaks(w->core, AGENT, PART_LIST_VERSION);
-    world_run(w, 100);
-    said(w, "a1 invoke v2.1 i1");
-}
-
-static void an_older_cluster_refuses_parts(void **state)
-{
-    struct world *w = *state;
-    version(w, PART_LIST_VERSION - 1);
-    ask(w, 1, part("a", 1, 10));
-    said(w, "a payload over 4 MiB needs cluster version 9");
-}
-
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
@@ -479,9 +443,6 @@ int main(void)
         TEST(parts_count_against_the_share_of_their_namespace),
         TEST(a_payload_that_can_never_fit_is_refused_for_good),
         TEST(unfinished_uploads_are_limited),
-        TEST(an_older_agent_gets_only_small_inputs),
-        cmocka_unit_test_setup_teardown(an_older_cluster_refuses_parts, world_setup_led,
-                                        world_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,6 @@
 /* The join tokens of pools, and the certificates of their machines. */
 #include "common/net/revocations.h"
+#include "proto/version.h"
 #include "scheduler/state/pool_joins.h"
 #include "scheduler/state/pools.h"
 #include "scheduler/state/revoked_list.h"
@@ -13,7 +14,7 @@
 #define FIRST UINT64_C(0x4200112233445566)
 
 static const struct command latest = {.type = COMMAND_CLUSTER_VERSION,
-                                      .command_cluster_version.version = POOL_JOINS_VERSION};
+                                      .command_cluster_version.version = VERSION_LATEST};
 
 static struct command pool_put(const char *name, bool managed, uint32_t max)
 {
@@ -67,11 +68,11 @@ static void have_node(struct fixture *f, const char *name)
     APPLY(f, named(COMMAND_NODE_ADMIT, name));
 }
 
-static struct revocations *revocations_of(const struct catalog *c, uint32_t version, size_t *count)
+static struct revocations *revocations_of(const struct catalog *c, size_t *count)
 {
     struct arena a = {0};
     struct revocations *r = revocations_new();
-    const char **texts = revoked_list(c, version, &a, count);
+    const char **texts = revoked_list(c, &a, count);
     assert_int_equal(revocations_set(r, texts, *count).code, STATUS_OK);
     arena_close(&a);
     return r;
@@ -88,7 +89,7 @@ static bool refuses(const struct revocations *r, uint64_t family)
 static bool is_refused(const struct catalog *c, uint64_t family)
 {
     size_t count;
-    struct revocations *r = revocations_of(c, REVOKED_RANGES_VERSION, &count);
+    struct revocations *r = revocations_of(c, &count);
     const bool hit = refuses(r, family);
     revocations_free(r);
     return hit;
@@ -237,21 +238,17 @@ static void removals_store_nothing_and_their_certificates_are_refused(void **sta
         }
     }
     assert_null(f->catalog.revoked);
-    size_t count, old_count;
-    struct revocations *whole = revocations_of(&f->catalog, REVOKED_RANGES_VERSION, &count);
-    struct revocations *old = revocations_of(&f->catalog, REVOKED_RANGES_VERSION - 1, &old_count);
+    size_t count;
+    struct revocations *whole = revocations_of(&f->catalog, &count);
     assert_int_equal(count, HASH_COUNT(f->catalog.nodes) + 1);
-    assert_int_equal(old_count, REVOKED_FAMILIES_MAX);
     for (int n = -1; n <= JOINS; n++) {
         const bool removed = n >= 0 && n < JOINS && n % STAY_EVERY != 1;
         assert_int_equal(refuses(whole, FIRST + (uint64_t)n), removed);
         assert_int_equal(refuses(following, FIRST + (uint64_t)n), removed);
-        assert_true(n < STAY_EVERY || refuses(old, FIRST + (uint64_t)n) == removed);
     }
     APPLY(f, revoke("user/bob", "stolen"));
     revocations_free(following);
     revocations_free(whole);
-    revocations_free(old);
 }
 
 static void a_pool_node_that_joins_again_loses_its_old_certificate(void **state)
@@ -295,29 +292,21 @@ static void world_must(struct world *w, struct command cmd)
     assert_int_equal(world_apply(w, &cmd).code, STATUS_OK);
 }
 
-static void agents_get_the_change_and_older_agents_the_whole_list(void **state)
+static void connected_agents_get_the_change_and_new_agents_the_whole_list(void **state)
 {
-    enum { AGENT_PEERS = 100 };
     struct world *w = *state;
-    (void)world_apply(w, &latest);
-    agent_up(w, 2);
-    core_agent_speaks(w->core, AGENT_PEERS + 1, REVOKED_RANGES_VERSION);
-    core_agent_speaks(w->core, AGENT_PEERS + 2, REVOKED_RANGES_VERSION - 1);
     world_must(w, pool_put("asg", false, 0));
     world_must(w, pool_token("t", "asg", "", 2));
     forget_lines(w);
     world_must(w, revoke("web/w1", ""));
-    expect(w, "a1 revocation web/w1\na2 lead term=5 -web/w1\n");
+    expect(w, "a1 revocation web/w1\n");
     world_must(w, keyed_join("t", "asg-1", "k"));
     world_must(w, named(COMMAND_NODE_ADMIT, "asg-1"));
     expect(w, "");
     world_must(w, named(COMMAND_NODE_REMOVE, "asg-1"));
-    expect(w, "a1 revocation 4200112233445566-4200112233445566\n"
-              "a2 lead term=5 -web/w1 -4200112233445566\n");
-    agent_open(w, 3);
-    core_agent_speaks(w->core, AGENT_PEERS + 3, REVOKED_RANGES_VERSION - 1);
-    expect(w, "a3 lead term=5 -web/w1 -4200112233445566-4200112233445566\n"
-              "a3 lead term=5 -web/w1 -4200112233445566\n");
+    expect(w, "a1 revocation 4200112233445566-4200112233445566\n");
+    agent_open(w, 2);
+    expect(w, "a2 lead term=5 -web/w1 -4200112233445566-4200112233445566\n");
 }
 
 static void a_single_revocation_replaces_the_entry_of_its_name(void **state)
@@ -348,8 +337,9 @@ int main(void)
         TEST(removals_store_nothing_and_their_certificates_are_refused),
         TEST(a_pool_node_that_joins_again_loses_its_old_certificate),
         TEST(a_snapshot_keeps_uses_and_certificates),
-        cmocka_unit_test_setup_teardown(agents_get_the_change_and_older_agents_the_whole_list,
-                                        world_setup_led, world_teardown),
+        cmocka_unit_test_setup_teardown(
+            connected_agents_get_the_change_and_new_agents_the_whole_list, world_setup_led,
+            world_teardown),
         cmocka_unit_test(a_single_revocation_replaces_the_entry_of_its_name),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

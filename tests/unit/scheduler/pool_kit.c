@@ -1,4 +1,5 @@
 #include "tests/unit/scheduler/pool_kit.h"
+#include "proto/version.h"
 
 #include "scheduler/core/model/nodes.h"
 
@@ -94,7 +95,7 @@ static void machine_step(unsigned k)
         memcpy(who.name.text, m->name, NAME_BYTES_MAX);
         m->joined = true;
         core_peer_open(provider.world->core, provider.world->now, FIRST_PEER + k, &who);
-        node_find(provider.world->core, m->name)->reads = provider.reads;
+        core_agent_speaks(provider.world->core, FIRST_PEER + k, VERSION_LATEST);
         struct message hello = {
             .type = MESSAGE_NODE_REGISTER, .term = WORLD_TERM, .node_register = provider.offer};
         hello.node_register.gpu_count = provider.offer.gpu != NULL;
@@ -176,7 +177,10 @@ int setup_with_node(void **state)
     struct workload *l = *state;
     provider = (struct provider){.load = l, .world = l->world, .boot_ms = 2000};
     provider.offer = (struct node_register){
-        .boot = 1, .cpu_millis = WORLD_CPU, .memory_bytes = WORLD_MEMORY, .idle_frees_cpu = true};
+        .boot = 1,
+        .cpu_millis = WORLD_CPU,
+        .memory_bytes = WORLD_MEMORY,
+    };
     l->world->spec.idle_auto = true;
     l->world->spec.warm = "";
     return 0;

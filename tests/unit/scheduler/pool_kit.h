@@ -25,7 +25,6 @@ extern struct provider {
     struct world *world;
     uint64_t boot_ms;
     struct node_register offer; /* of each machine that joins */
-    uint32_t reads;             /* the version of its agent; 0: it does not say */
     const char *error;          /* of each `add`; NULL: none */
     struct machine {
         char name[WORD_BYTES], pool[WORD_BYTES];

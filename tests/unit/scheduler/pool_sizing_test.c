@@ -368,7 +368,6 @@ static unsigned spares_prepared_for(const char *function)
 static void a_spare_machine_fetches_the_function_that_the_pool_grew_for(void **state)
 {
     (void)state;
-    provider.reads = PREFETCH_VERSION;
     image_use();
     pool_create("cpu", "10");
     add((struct load){.name = "model", .cpu = 750, .min = 1});
@@ -383,7 +382,6 @@ static void a_spare_machine_fetches_the_function_that_the_pool_grew_for(void **s
 static void a_pool_that_grew_for_no_function_prepares_for_its_last_start(void **state)
 {
     (void)state;
-    provider.reads = PREFETCH_VERSION;
     image_use();
     pool_create("cpu", "10");
     pool_set("cpu", "min", "2");
@@ -396,7 +394,6 @@ static void a_pool_that_grew_for_no_function_prepares_for_its_last_start(void **
 static void a_spare_machine_fetches_one_function_until_it_gets_an_instance(void **state)
 {
     (void)state;
-    provider.reads = PREFETCH_VERSION;
     image_use();
     pool_create("cpu", "10");
     pool_set("cpu", "min", "3");

@@ -61,7 +61,6 @@ static void machine_draw(void)
     r->gvisor = rarely() ? "" : "systrap";
     r->no_images = rarely() ? "no loop device" : "";
     r->encryption = rarely() ? "none" : "fscrypt";
-    provider.reads = rarely() ? 8 : 0;
 }
 
 static const char *image_put(void)
@@ -120,6 +119,7 @@ static const struct load *world_draw(void **state, uint64_t from)
 {
     static const uint8_t wrapped[60];
     (void)setup(state);
+    world_tick(provider.world, 60000); /* Leases of a former leader would delay a writer. */
     seed = from * UINT64_C(0x9e3779b97f4a7c15);
     apply((struct command){.type = COMMAND_KEY_PUT,
                            .command_key_put = {.key = 1,

@@ -1,7 +1,7 @@
 /* Pool records and their requests. tests/component/sim/test_pools.c has the life of machines. */
 #include "tests/unit/scheduler/world.h"
 
-#include "proto/version.h"
+#include "proto/stored_versions.h"
 #include "scheduler/core/pools/pool_tally.h"
 #include "scheduler/state/pools.h"
 
@@ -17,16 +17,6 @@
 #define MACHINE "cpu-0000000a"
 
 enum { MINUTE_MS = 60000 };
-
-static void upgrade(struct world *w)
-{
-    const struct command version = {.type = COMMAND_CLUSTER_VERSION,
-                                    .time_ms = w->now.unix_ms,
-                                    .by = "",
-                                    .command_cluster_version = {VERSION_LATEST}};
-    assert_int_equal(world_apply(w, &version).code, STATUS_OK);
-    forget_lines(w);
-}
 
 static void says(struct world *w, const char *text)
 {
@@ -44,7 +34,6 @@ static void set(struct world *w, const char *key, const char *value)
 
 static struct world *with_pool(void **state, const char *max)
 {
-    upgrade(*state);
     set(*state, "max", max);
     return *state;
 }
@@ -88,12 +77,6 @@ static void run_minutes(struct world *w, int minutes)
 }
 
 /* ---- Setting ---- */
-
-static void pools_need_cluster_version_7(void **state)
-{
-    user_admin(*state, 1, "pool.set", "cpu", "max", "1");
-    says(*state, "UNSUPPORTED a node pool needs cluster version 7");
-}
 
 static void set_changes_only_what_it_names(void **state)
 {
@@ -190,17 +173,14 @@ static void a_machine_that_joins_at_the_last_moment_is_not_removed(void **state)
     assert_int_equal(state_of(w, MACHINE), MACHINE_JOINED);
 }
 
-static void one_machine_may_exceed_max_from_version_14(void **state)
+static void one_machine_may_exceed_max_from_version_19(void **state)
 {
     struct world *w = *state;
-    const struct command version = {.type = COMMAND_CLUSTER_VERSION,
-                                    .by = "",
-                                    .command_cluster_version = {POOL_TEMPLATE_VERSION - 1}};
-    assert_int_equal(world_apply(w, &version).code, STATUS_OK);
+    world_replay_as(w, VERSION_10);
     set(w, "max", "1");
     assert_int_equal(move(w, MACHINE, MACHINE_WANTED, 0), STATUS_OK);
     assert_int_equal(move(w, "cpu-0000000b", MACHINE_WANTED, 0), STATUS_LIMIT);
-    upgrade(w);
+    world_raise(w, VERSION_19);
     assert_int_equal(move(w, "cpu-0000000b", MACHINE_WANTED, 0), STATUS_OK);
     assert_int_equal(move(w, "cpu-0000000c", MACHINE_WANTED, 0), STATUS_LIMIT);
 }
@@ -404,7 +384,6 @@ static void a_restored_pool_is_paused_and_adopts_the_nodes_that_come_back(void *
     struct world *w = other;
     user_open(w, 1);
     world_lead(w, WORLD_TERM);
-    upgrade(w);
     const struct command restore = {.type = COMMAND_RESTORE,
                                     .by = "",
                                     .command_restore = {.restore = {.high = 1},
@@ -430,13 +409,12 @@ static void a_restored_pool_is_paused_and_adopts_the_nodes_that_come_back(void *
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(pools_need_cluster_version_7),
         TEST(set_changes_only_what_it_names),
         TEST(bad_values_are_refused_by_name),
         TEST(pools_and_options_have_limits),
         TEST(of_two_changes_at_once_the_second_is_refused),
         TEST(a_machine_that_joins_at_the_last_moment_is_not_removed),
-        TEST(one_machine_may_exceed_max_from_version_14),
+        TEST(one_machine_may_exceed_max_from_version_19),
         TEST(a_machine_that_joins_too_late_gets_no_node),
         TEST(an_uncordon_takes_a_leaving_machine_back),
         TEST(a_provider_cannot_claim_another_node),

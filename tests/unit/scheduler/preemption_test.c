@@ -17,6 +17,7 @@ static void deploy(struct world *w, const char *name, unsigned revision, uint32_
                    uint32_t priority)
 {
     w->spec.cpu_millis = cpu_millis;
+    w->spec.memory_bytes = cpu_millis; /* An idle instance reserves only its memory. */
     w->spec.priority = priority;
     w->spec.idle_ms = 600000;
     w->spec.timeout_ms = 600000;

@@ -8,7 +8,6 @@
 
 #include "common/store/image_map.h"
 #include "proto/prefetch.h"
-#include "proto/version.h"
 #include "tests/unit/scheduler/world.h"
 
 #include <string.h>
@@ -103,7 +102,6 @@ static void have_full(struct world *w, unsigned count)
         }
         agent_open(w, n);
         agent_register(w, n, &(struct node_register){.address = "127.0.0.1:1"});
-        core_agent_speaks(w->core, AGENT_PEERS + n, VERSION_LATEST);
     }
     w->spec.scale_min = w->spec.scale_max = count;
     deploy(w, OLD);
@@ -224,16 +222,6 @@ static void an_agent_that_never_reports_ends_the_wait(void **state)
     expect_line(w, EVICTED(1, 1));
 }
 
-static void an_older_agent_gets_no_order(void **state)
-{
-    struct world *w = *state;
-    have_full(w, 1);
-    core_agent_speaks(w->core, AGENT_PEERS + 1, PREFETCH_VERSION - 1);
-    deploy(w, 2);
-    run(w, 1000);
-    expect(w, EVICTED(1, 1));
-}
-
 static void free_capacity_needs_no_order(void **state)
 {
     struct world *w = *state;
@@ -278,7 +266,6 @@ static void a_restarted_agent_gets_the_order_again(void **state)
     }
     ask(w, "function", "start=starting");
     agent_open(w, 1);
-    core_agent_speaks(w->core, AGENT_PEERS + 1, VERSION_LATEST);
     old_instance_register(w, 2);
     expect_no_stop(w);
     reports[1].state = 0;
@@ -314,9 +301,6 @@ static void a_return_to_the_old_revision_releases_the_images(void **state)
 static void a_canary_release_outwaits_a_long_fetch(void **state)
 {
     struct world *w = *state;
-    const struct command finalize = {.type = COMMAND_CLUSTER_VERSION,
-                                     .command_cluster_version = {.version = VERSION_LATEST}};
-    assert_int_equal(world_apply(w, &finalize).code, STATUS_OK);
     have_full(w, 2);
     image_put(w, 2);
     struct release_step step = {.weight = 500};
@@ -394,7 +378,6 @@ int main(void)
         LED(a_failed_fetch_ends_the_wait),
         LED(a_stalled_fetch_ends_the_wait),
         LED(an_agent_that_never_reports_ends_the_wait),
-        LED(an_older_agent_gets_no_order),
         LED(free_capacity_needs_no_order),
         LED(a_new_leader_orders_again_and_waits),
         LED(a_restarted_agent_gets_the_order_again),

@@ -16,7 +16,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define LED(f) cmocka_unit_test_setup_teardown(f, setup, world_teardown)
+#define LED(f) cmocka_unit_test_setup_teardown(f, world_setup_led, world_teardown)
 #define SECRET "very-secret-key"
 
 enum { HOUR_MS = 3600000, EVERY_MS = 6 * HOUR_MS, GRACE_MS = HOUR_MS, PATIENCE_MS = 10000 };
@@ -26,20 +26,6 @@ static struct status apply(struct world *w, struct command cmd)
     cmd.by = "user/root";
     cmd.time_ms = w->now.unix_ms;
     return world_apply(w, &cmd);
-}
-
-static void version_raise(struct world *w)
-{
-    (void)apply(w, (struct command){.type = COMMAND_CLUSTER_VERSION,
-                                    .command_cluster_version = {BACKUP_SPEC_VERSION}});
-    assert_true(core_cluster_version(w->core) >= BACKUP_SPEC_VERSION);
-}
-
-static int setup(void **state)
-{
-    int rc = world_setup_led(state);
-    version_raise(*state);
-    return rc;
 }
 
 static struct world *empty_world(void)
@@ -213,7 +199,6 @@ static struct world *restored_from(struct world *w, const char *own_target)
     struct buffer b = {0};
     struct world *next = empty_world();
     lead(next);
-    version_raise(next);
     if (own_target != NULL) {
         schedule(next, own_target);
     }

@@ -114,6 +114,7 @@ static void a_pool_gets_time_to_add_a_machine_for_the_canary(void **state)
     struct kit *k = *state;
     struct world *w = k->world;
     w->spec.cpu_millis = WORLD_CPU;
+    w->spec.memory_bytes = WORLD_MEMORY;
     w->spec.scale_max = 1;
     kit_serving(state, 10, 1);
     static const char *const settings[][2] = {{"max", "2"}, {"cpu", "1"}, {"memory", "1Gi"}};

@@ -1,6 +1,5 @@
 #include "tests/unit/scheduler/release_kit.h"
 
-#include "proto/version.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/model/functions.h"
@@ -45,10 +44,6 @@ int kit_setup(void **state)
     world_lead(w, WORLD_TERM);
     user_open(w, 1);
     agent_up(w, 1);
-    kit_apply(k,
-              (struct command){.type = COMMAND_CLUSTER_VERSION,
-                               .command_cluster_version = {.version = VERSION_LATEST}},
-              STATUS_OK);
     w->unnamed = true;
     w->spec.memory_bytes = 1;
     w->spec.cpu_millis = 25;

@@ -1,5 +1,4 @@
 /* Nodes that are reserved for a namespace. Every node has the capacity for four instances. */
-#include "proto/version.h"
 #include "scheduler/core/model/node_snapshots.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/reserved_nodes.h"
@@ -237,7 +236,6 @@ static void a_builder_is_sized_for_a_node_that_it_may_use(void **state)
 {
     (void)state;
     struct world *w = provider.world;
-    provider.reads = VERSION_LATEST;
     node_add();
     provider.offer.egress = true;
     node_add();
@@ -277,14 +275,6 @@ static void a_reservation_ends_with_its_namespace(void **state)
     assert_int_equal(on("n1", "ml"), 4);
 }
 
-static void an_older_cluster_refuses_both_settings(void **state)
-{
-    provider.world = *state;
-    apply((struct command){.type = COMMAND_CLUSTER_VERSION, .command_cluster_version.version = 19});
-    set("namespace.default.nodes", "n1", "a reservation of nodes needs cluster version 20");
-    set("namespace.default.confined", "yes", "a confined namespace needs cluster version 20");
-}
-
 #define CASE(name) cmocka_unit_test_setup_teardown(name, two_nodes, workload_teardown)
 
 int main(void)
@@ -306,8 +296,6 @@ int main(void)
         CASE(a_builder_is_sized_for_a_node_that_it_may_use),
         CASE(snapshots_of_others_are_deleted),
         CASE(a_reservation_ends_with_its_namespace),
-        cmocka_unit_test_setup_teardown(an_older_cluster_refuses_both_settings, world_setup_led,
-                                        world_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,25 +6,16 @@
 
 #include <cmocka.h>
 
-#include "proto/version.h"
 #include "tests/unit/scheduler/world.h"
 
 #include <string.h>
 
 #define STOPS " its function was restarted\n"
 
-static void upgrade(struct world *w, uint32_t version)
-{
-    const struct command cmd = {
-        .type = COMMAND_CLUSTER_VERSION, .by = "scheduler", .command_cluster_version = {version}};
-    assert_int_equal(world_apply(w, &cmd).code, STATUS_OK);
-}
-
 static int setup(void **state)
 {
     (void)world_setup_led(state);
     struct world *w = *state;
-    upgrade(w, VERSION_LATEST);
     w->spec.idle_ms = 3600000;
     w->spec.queue_max = 100;
     return 0;
@@ -257,12 +248,9 @@ static void the_state_keeps_a_restart(void **state)
     arena_close(&a);
 }
 
-static void it_needs_a_function_and_version_10(void **state)
+static void it_needs_a_function(void **state)
 {
     struct world *w = *state;
-    upgrade(w, 9);
-    user_admin(w, 7, "function.restart", "f", NULL, NULL);
-    assert_non_null(strstr(w->text, "skep function restart needs cluster version 10"));
     user_admin(w, 8, "function.restart", "other", NULL, NULL);
     assert_non_null(strstr(w->text, "u1 reply 8 NOT_FOUND"));
     forget_lines(w);
@@ -282,8 +270,7 @@ int main(void)
         TEST(an_instance_that_returns_after_the_finish_gets_no_work),
         TEST(the_memory_snapshot_is_deleted_and_taken_again),
         TEST(the_state_keeps_a_restart),
-        cmocka_unit_test_setup_teardown(it_needs_a_function_and_version_10, world_setup_led,
-                                        world_teardown),
+        cmocka_unit_test_setup_teardown(it_needs_a_function, world_setup_led, world_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -51,7 +51,6 @@ static void newest_end(enum status_code code)
 static void deploy_at_most(uint32_t instances)
 {
     newest = 0;
-    node_find(w->core, "n1")->reads = SNAPSHOT_QUARANTINE_VERSION;
     w->spec.snapshot = "memory";
     w->spec.scale_max = instances;
     serve(2, 1, 0);
@@ -219,15 +218,6 @@ static void the_crash_of_a_long_idle_instance_does_not_count(void **state)
     assert_false(said(QUARANTINE));
 }
 
-static void an_older_agent_gets_no_order(void **state)
-{
-    (void)state;
-    deploy();
-    node_find(w->core, "n1")->reads = SNAPSHOT_QUARANTINE_VERSION - 1;
-    crash_at_first_request(RESTORE_FAILURES_MAX);
-    assert_false(said("snapshot_order"));
-}
-
 static void a_new_leader_judges_the_instance_that_it_adopts(void **state)
 {
     (void)state;
@@ -239,7 +229,6 @@ static void a_new_leader_judges_the_instance_that_it_adopts(void **state)
     r.revision = world_revision(2);
     r.origin = "restored";
     agent_register(w, 1, &(struct node_register){.instances = &r, .instances_count = 1});
-    node_find(w->core, "n1")->reads = SNAPSHOT_QUARANTINE_VERSION;
     snapshot_report(SNAPSHOT_OFFERED, false, "");
     for (unsigned k = 0; k < RESTORE_FAILURES_MAX; k++) {
         assert_false(said(QUARANTINE));
@@ -351,7 +340,6 @@ int main(void)
         TEST(concurrent_requests_that_fail_need_only_one_crash),
         TEST(responses_that_began_together_prove_nothing),
         TEST(the_crash_of_a_long_idle_instance_does_not_count),
-        TEST(an_older_agent_gets_no_order),
         TEST(a_new_leader_judges_the_instance_that_it_adopts),
         TEST(an_instance_that_works_ends_the_count),
         TEST(one_failure_quarantines_the_next_snapshot),

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "common/mem.h"
+#include "proto/stored_versions.h"
 #include "scheduler/core/cluster/backup_restore.h"
 #include "scheduler/core/cluster/survey.h"
 #include "scheduler/state/settings.h"
@@ -17,16 +18,6 @@
 enum { HOUR_MS = 3600 * 1000, DAY_MS = 24 * HOUR_MS };
 /* Under a limit of 90 s. */
 enum { KEPT_MS = 60000, END_MS = 5000 };
-
-static struct world *at_version(void **state, uint32_t version)
-{
-    struct world *w = *state;
-    const struct command c = {
-        .type = COMMAND_CLUSTER_VERSION, .by = "", .command_cluster_version = {.version = version}};
-    assert_int_equal(world_apply(w, &c).code, STATUS_OK);
-    forget_lines(w);
-    return w;
-}
 
 static void limit_is(struct world *w, const char *value)
 {
@@ -81,16 +72,9 @@ static void the_setting_has_bounds(void **state)
                         "retention.payloads: 168h1ms is not between 10s and 168h, 7 days");
 }
 
-static void an_earlier_cluster_refuses_the_setting(void **state)
-{
-    struct world *w = at_version(state, RETENTION_VERSION - 1);
-    user_admin(w, 90, "setting.set", RETENTION_SETTING, "value", "1h");
-    assert_non_null(strstr(w->text, "u1 reply 90 UNSUPPORTED"));
-}
-
 static void the_state_forgets_a_sweep_before_seven_days(void **state)
 {
-    struct world *w = at_version(state, RETENTION_VERSION);
+    struct world *w = *state;
     const struct job *j = spawn_long(w, 1, SPAWN_DELAY_MS_MAX);
     assert_int_equal(j->end_ms - j->created_ms, 161 * HOUR_MS);
     fails_at(w, j->created_ms + HOUR_MS, j->id);
@@ -99,7 +83,7 @@ static void the_state_forgets_a_sweep_before_seven_days(void **state)
 
 static void a_delay_must_fit(void **state)
 {
-    struct world *w = at_version(state, RETENTION_VERSION);
+    struct world *w = *state;
     struct spawn s = payload("x");
     limit_is(w, "90s");
     s.delay_ms = KEPT_MS - END_MS;
@@ -112,7 +96,7 @@ static void a_delay_must_fit(void **state)
 
 static void redrives_end_with_its_time(void **state)
 {
-    struct world *w = at_version(state, RETENTION_VERSION);
+    struct world *w = *state;
     limit_is(w, "90s");
     const struct job *j = spawn_long(w, 1, 1000);
     const struct command again = {.type = COMMAND_REDRIVE, .command_redrive = {j->id}};
@@ -127,7 +111,7 @@ static void redrives_end_with_its_time(void **state)
 
 static void a_shorter_limit_cuts_what_is_there(void **state)
 {
-    struct world *w = at_version(state, RETENTION_VERSION);
+    struct world *w = *state;
     const struct job *waits = spawn_long(w, 1, DAY_MS), *dead = spawn_long(w, 2, DAY_MS);
     fails_at(w, dead->created_ms, dead->id);
     limit_is(w, "90s");
@@ -141,7 +125,8 @@ static void a_shorter_limit_cuts_what_is_there(void **state)
 
 static void more_are_cut_than_one_command_takes(void **state)
 {
-    struct world *w = at_version(state, RETENTION_VERSION - 1);
+    struct world *w = *state;
+    world_replay_as(w, 1);
     uint64_t now_ms = core_wall_ms(w->core, w->now);
     for (uint64_t i = 1; i <= JOB_EXPIRE_MAX + 1; i++) {
         const struct command c = {.type = COMMAND_SPAWN,
@@ -155,7 +140,7 @@ static void more_are_cut_than_one_command_takes(void **state)
                                                     .schedule = ""}};
         apply_at(w, now_ms, c, STATUS_OK);
     }
-    (void)at_version(state, RETENTION_VERSION);
+    world_raise(w, VERSION_5);
     world_run(w, 200);
     for (const struct job *j = jobs(w)->jobs; j != NULL; j = j->hh.next) {
         assert_int_equal(j->end_ms - now_ms, 161 * HOUR_MS);
@@ -165,7 +150,7 @@ static void more_are_cut_than_one_command_takes(void **state)
 /* A snapshot has them by slot, and the third takes the slot of the first. */
 static void the_oldest_comes_first_after_a_snapshot(void **state)
 {
-    struct world *w = at_version(state, RETENTION_VERSION);
+    struct world *w = *state;
     struct buffer snapshot = {0};
     const struct job *first = spawn_long(w, 1, DAY_MS);
     const struct id128 second = spawn_long(w, 2, DAY_MS)->id;
@@ -235,7 +220,7 @@ static enum status_code marker_put(struct world *w, const char *text)
 /* A cluster with a marker, whose only invocation has come and gone. */
 static struct world *marked(void **state, char text[MARKER_TEXT_BYTES])
 {
-    struct world *w = at_version(state, RETENTION_VERSION);
+    struct world *w = *state;
     assert_false(core_marker_due(w->core, w->now, text));
     const struct job *j = spawn_long(w, 1, DAY_MS);
     const struct command purge = {.type = COMMAND_PURGE, .command_purge = {j->id}};
@@ -266,7 +251,7 @@ static void a_marker_is_in_no_list(void **state)
 
 static void no_user_spawns_a_marker(void **state)
 {
-    struct world *w = at_version(state, RETENTION_VERSION);
+    struct world *w = *state;
     struct spawn s = payload("x");
     s.function = JOB_MARKER_NAME;
     user_spawn(w, 1, 7, &s);
@@ -428,7 +413,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_setting_has_bounds),
-        LED(an_earlier_cluster_refuses_the_setting),
         LED(the_state_forgets_a_sweep_before_seven_days),
         LED(a_delay_must_fit),
         LED(redrives_end_with_its_time),

@@ -13,22 +13,6 @@
 
 #include <string.h>
 
-static void upgrade(struct world *w)
-{
-    const struct command cmd = {.type = COMMAND_CLUSTER_VERSION,
-                                .by = "scheduler",
-                                .command_cluster_version = {REVISION_HISTORY_VERSION}};
-    assert_int_equal(world_apply(w, &cmd).code, STATUS_OK);
-}
-
-/* Revision 1 of "f" was deployed before the upgrade. */
-static int setup_upgraded(void **state)
-{
-    (void)world_setup_led(state);
-    upgrade(*state);
-    return 0;
-}
-
 static const struct catalog_function *function(const struct world *w)
 {
     return catalog_function_find(core_catalog(w->core), "f");
@@ -177,17 +161,23 @@ static void a_full_history_keeps_the_revision_that_served_last(void **state)
     assert_int_equal(roll_back(w), 2);
 }
 
-static void an_upgrade_keeps_earlier_rollbacks_and_observations(void **state)
+static void a_migration_keeps_earlier_rollbacks(void **state)
 {
-    struct world *w = *state;
-    serve(w, 2);
-    serve(w, 3);
-    assert_int_equal(roll_back(w), 2);
-    uint64_t index = function(w)->index;
-    upgrade(w);
+    (void)world_teardown(state);
+    struct world *w = *state = world_new_empty(&(struct core_config){0});
+    for (unsigned revision = 1; revision <= 3; revision++) {
+        world_deploy(w, "f", revision);
+    }
+    const struct command back = {
+        .type = COMMAND_FUNCTION_ROLLBACK,
+        .command_function_rollback = {.name = "f", .revision = world_revision(2)}};
+    assert_int_equal(world_apply(w, &back).code, STATUS_OK);
+    const uint64_t index = function(w)->index;
+    world_lead(w, WORLD_TERM);
+    user_open(w, 1);
+    agent_up(w, 1);
     world_run(w, 200);
     assert_int_equal(function(w)->index, index);
-    assert_int_equal(catalog_current(function(w))->proof, PROOF_SERVED);
     serve(w, 4);
     lead_anew(w, NULL, 0);
     assert_int_equal(roll_back(w), 2);
@@ -532,40 +522,33 @@ static void instances_that_crash_together_count_once(void **state)
     ask(w, "function", "starting=4");
 }
 
-#define NEW(name) cmocka_unit_test_setup_teardown(name, setup_upgraded, world_teardown)
-#define OLD(name)                                                                                  \
-    {                                                                                              \
-#name " before the upgrade", name, world_setup_led, world_teardown, NULL                   \
-    }
+#define LED(name) cmocka_unit_test_setup_teardown(name, world_setup_led, world_teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        NEW(a_rollback_skips_what_was_rolled_back),
-        OLD(a_rollback_skips_what_was_rolled_back),
-        NEW(a_rollback_skips_what_never_served_under_any_leader),
-        NEW(a_rollback_to_an_untried_revision_warns_and_a_failed_one_is_refused),
-        NEW(an_instance_that_was_ready_before_its_revision_returned_counts),
-        NEW(a_full_history_keeps_the_revision_that_served_last),
-        OLD(an_upgrade_keeps_earlier_rollbacks_and_observations),
-        NEW(a_record_that_was_refused_is_proposed_again),
-        NEW(a_new_leader_undoes_a_revision_that_never_started),
-        NEW(a_new_leader_keeps_a_revision_that_served),
-        OLD(a_new_leader_keeps_a_revision_that_served),
-        NEW(a_finished_rollout_stays_finished),
-        OLD(a_finished_rollout_stays_finished),
-        NEW(a_new_leader_does_not_reopen_a_finished_rollout),
-        NEW(old_instances_stop_only_down_to_the_minimum),
-        NEW(a_rollout_on_a_full_node_runs_while_idle_instances_are_replaced),
-        NEW(a_call_outlives_a_start_that_fails_on_one_node),
-        NEW(failures_on_one_node_undo_no_deploy_while_another_is_untried),
-        NEW(starts_that_fail_after_a_rotation_name_the_secret),
-        NEW(the_other_ports_of_a_starting_server_are_named),
-        NEW(a_fetch_shows_its_progress_and_outlasts_the_leaders_timeout),
-        NEW(a_crash_loop_backs_off_until_an_instance_lasts),
-        NEW(a_call_does_not_wait_for_the_backoff_of_a_crash_loop),
-        NEW(the_backoff_resumes_when_the_call_has_crashed),
-        NEW(instances_that_crash_together_count_once),
+        LED(a_rollback_skips_what_was_rolled_back),
+        LED(a_rollback_skips_what_never_served_under_any_leader),
+        LED(a_rollback_to_an_untried_revision_warns_and_a_failed_one_is_refused),
+        LED(an_instance_that_was_ready_before_its_revision_returned_counts),
+        LED(a_full_history_keeps_the_revision_that_served_last),
+        LED(a_migration_keeps_earlier_rollbacks),
+        LED(a_record_that_was_refused_is_proposed_again),
+        LED(a_new_leader_undoes_a_revision_that_never_started),
+        LED(a_new_leader_keeps_a_revision_that_served),
+        LED(a_finished_rollout_stays_finished),
+        LED(a_new_leader_does_not_reopen_a_finished_rollout),
+        LED(old_instances_stop_only_down_to_the_minimum),
+        LED(a_rollout_on_a_full_node_runs_while_idle_instances_are_replaced),
+        LED(a_call_outlives_a_start_that_fails_on_one_node),
+        LED(failures_on_one_node_undo_no_deploy_while_another_is_untried),
+        LED(starts_that_fail_after_a_rotation_name_the_secret),
+        LED(the_other_ports_of_a_starting_server_are_named),
+        LED(a_fetch_shows_its_progress_and_outlasts_the_leaders_timeout),
+        LED(a_crash_loop_backs_off_until_an_instance_lasts),
+        LED(a_call_does_not_wait_for_the_backoff_of_a_crash_loop),
+        LED(the_backoff_resumes_when_the_call_has_crashed),
+        LED(instances_that_crash_together_count_once),
     };
     return cmocka_run_group_tests_name("revisions", tests, NULL, NULL);
 }

@@ -170,7 +170,7 @@ static inline int setup_rights_at(void **state, uint32_t version)
     next_request = 100;
     next_revision = 1;
     world_tick(w, 10);
-    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = version);
+    world_replay_as(w, version);
     ALICE_DOES(w, NAMESPACE_PUT, namespace_put, .name = "a", .owner = "olga");
     ALICE_DOES(w, NAMESPACE_PUT, namespace_put, .name = "spare", .owner = "olga");
     ALICE_DOES(w, NAMESPACE_PUT, namespace_put, .name = "vault", .owner = "vera");

@@ -197,12 +197,12 @@ static void what_would_not_fit_then_either_takes_no_room(void **state)
     struct world *w = *state;
     have_idle(w, 1);
     w->spec.scale_min = 1;
-    w->spec.cpu_millis = 700;
+    w->spec.memory_bytes = 700;
     world_deploy(w, "g", 2);
     world_run(w, 50);
     agent_ready(w, 1, 2);
     w->spec.scale_min = 0;
-    w->spec.cpu_millis = 500;
+    w->spec.memory_bytes = 500;
     world_deploy(w, "f", 3);
     forget_lines(w);
     world_run(w, 60000);

@@ -15,9 +15,6 @@
 /* Deploys functions that stay awake, since their scaling.min fits on no node. */
 static void waiters_deploy(struct world *w, unsigned count)
 {
-    const struct command version = {.type = COMMAND_CLUSTER_VERSION,
-                                    .command_cluster_version.version = REVISION_HISTORY_VERSION};
-    assert_int_equal(world_apply(w, &version).code, STATUS_OK);
     w->spec.scale_min = 1;
     w->spec.cpu_millis = 1000 * 1000;
     for (unsigned k = 0; k < count; k++) {

@@ -9,7 +9,6 @@
 #include "common/runner/item_kind.h"
 #include "common/silence.h"
 #include "proto/routed.h"
-#include "proto/version.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/routed_calls.h"
 #include "scheduler/core/model/instances.h"
@@ -23,7 +22,6 @@ static int setup(void **state)
 {
     (void)world_setup_led(state);
     have_warm(*state);
-    core_agent_speaks(((struct world *)*state)->core, AGENT, VERSION_LATEST);
     return 0;
 }
 
@@ -267,9 +265,6 @@ static uint64_t key_granted(struct world *w, uint64_t announced, uint64_t gatewa
                                          .web_list_get = {.after = "", .gateway = &said}};
     const struct message ask = {
         .type = MESSAGE_CALL, .request = 2, .call = {.function = "f", .routing = ROUTING_ASK}};
-    const struct command upgrade = {.type = COMMAND_CLUSTER_VERSION,
-                                    .command_cluster_version = {.version = VERSION_LATEST}};
-    assert_true(status_is_ok(world_apply(w, &upgrade)));
     leader_change(w);
     register_calls(w, 0);
     w->core->env.send = grant_note;

@@ -35,7 +35,6 @@ struct bench {
     size_t keys_asked; /* in the last permits_get */
     uint32_t depth;    /* of the last invoke */
     char text[1024];
-    char payload[128]; /* of the last invoke */
 };
 
 static const struct digest token = {{1}};
@@ -71,8 +70,6 @@ static bool env_send(void *data, uint64_t link, const char *function, const stru
         b->invocation = m->invoke.invocation;
         b->instance = m->invoke.instance;
         b->depth = m->invoke.depth;
-        (void)snprintf(b->payload, sizeof b->payload, "%.*s", (int)m->invoke.payload.size,
-                       (const char *)m->invoke.payload.data);
         note(b, m->invoke.assigned ? "invoke" : "try");
     }
     return true;
@@ -256,19 +253,6 @@ static void a_refused_try_asks(void **state)
     expect(*state, "try ask invoke OK");
 }
 
-static void the_router_names_the_caller_for_an_older_agent(void **state)
-{
-    struct bench *b = *state;
-    router_link_receive(b->router, b->now, LINK,
-                        &(struct message){.type = MESSAGE_HELLO, .hello = {.version_max = 19}});
-    start(b, 0);
-    assert_string_equal(b->payload, REQUEST_LINE "skep-caller: user/ci\r\n\r\n");
-    result(b, STATUS_LIMIT);
-    grant(b);
-    assert_string_equal(b->payload, REQUEST_LINE "skep-caller: user/ci\r\n\r\n");
-    expect(b, "try ask invoke");
-}
-
 static void a_closed_route_is_tried_once_the_leader_is_silent(void **state)
 {
     struct bench *b = *state;
@@ -420,7 +404,8 @@ static void input_waits_for_the_next_agent(void **state)
     const struct message first = items_of(b, 0), second = items_of(b, cost);
     router_call_tell(b->router, b->call, &first);
     router_link_receive(b->router, b->now, LINK,
-                        &(struct message){.type = MESSAGE_HEARTBEAT, .heartbeat.stopping = true});
+                        &(struct message){.type = MESSAGE_HEARTBEAT,
+                                          .heartbeat = {.stopping = true, .leased = true}});
     router_call_tell(b->router, b->call, &second);
     router_link_close(b->router, b->now, LINK, false);
     pass(b, ROUTED_RESUME_MS - 1000);
@@ -742,7 +727,9 @@ static void pass_with_other(struct bench *b, uint64_t ms)
 {
     for (uint64_t k = 0; k < ms / ROUTER_TICK_MS; k++) {
         router_link_receive(b->router, b->now, OTHER_LINK,
-                            &(struct message){.type = MESSAGE_HEARTBEAT, .request = ROUTINE_BEAT});
+                            &(struct message){.type = MESSAGE_HEARTBEAT,
+                                              .request = ROUTINE_BEAT,
+                                              .heartbeat.leased = true});
         pass(b, ROUTER_TICK_MS);
     }
 }
@@ -900,7 +887,6 @@ int main(void)
         TEST(a_denied_permit_ends_its_stream),
         TEST(a_denied_permit_ends_a_call_whose_input_follows),
         TEST(a_denied_permit_lets_a_plain_call_finish),
-        TEST(the_router_names_the_caller_for_an_older_agent),
         TEST(a_late_call_does_not_start),
         TEST(a_silent_agent_times_a_call_out_but_not_an_event_stream),
         TEST(the_leader_relays_without_a_link),

@@ -47,11 +47,7 @@ static int setup(void **state)
 {
     const int failed = world_setup_led(state);
     struct world *w = *state;
-    const struct command raise = {.type = COMMAND_CLUSTER_VERSION,
-                                  .command_cluster_version = {.version = HOLD_PORTS_VERSION}};
-    assert_int_equal(world_apply(w, &raise).code, STATUS_OK);
     w->alive[1] = true;
-    core_agent_speaks(w->core, AGENT, SANDBOX_LINK_VERSION);
     struct hold_options options = {.ports = "80"};
     user_spawn(w, OWNER, 7,
                &(struct spawn){.hold = HOLD_EXEC, .options = &options, .options_count = 1});

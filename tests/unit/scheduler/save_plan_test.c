@@ -22,11 +22,7 @@ static const struct digest key = {{7}};
 /* User 1 holds instance 1. */
 static struct hold_save held(struct world *w, const char *function)
 {
-    const struct command raise = {.type = COMMAND_CLUSTER_VERSION,
-                                  .command_cluster_version = {.version = SAVE_VERSION}};
-    assert_int_equal(world_apply(w, &raise).code, STATUS_OK);
     w->alive[1] = true;
-    core_agent_speaks(w->core, AGENT, SAVE_VERSION);
     world_deploy(w, function, 1);
     user_spawn(w, 1, 7, &(struct spawn){.function = function, .hold = HOLD_EXEC});
     world_run(w, 100);
@@ -69,8 +65,6 @@ static void only_the_owner_saves_a_sandbox_and_never_as_a_step(void **state)
     assert_int_equal(refusal(w, 2, &m), STATUS_NOT_FOUND);
     m.build_key = bytes_of(&key, sizeof key);
     assert_int_equal(refusal(w, 1, &m), STATUS_DENIED);
-    core_agent_speaks(w->core, AGENT, SAVE_VERSION - 1);
-    assert_int_equal(refusal(w, 1, &m), STATUS_UNSUPPORTED);
 }
 
 static void the_leader_chooses_the_namespace_and_key_of_a_step(void **state)
@@ -132,9 +126,6 @@ static void a_save_keeps_the_package_layers_that_came_with_its_root(void **state
     struct save_plan plan;
     struct image_run run, found = {.user = ""};
     struct hold_save m = held(w, "f");
-    const struct command raise = {.type = COMMAND_CLUSTER_VERSION,
-                                  .command_cluster_version = {.version = SAVE_EXPIRY_VERSION}};
-    assert_int_equal(world_apply(w, &raise).code, STATUS_OK);
     m.name = "first";
     assert_int_equal(save_plan_make(w->core, 1, &m, &plan, NULL).code, STATUS_OK);
     const struct image_spec packed = {.digest = key,

@@ -10,22 +10,6 @@
 
 #include <string.h>
 
-static void finalize(struct world *w)
-{
-    const struct command cmd = {.type = COMMAND_CLUSTER_VERSION,
-                                .command_cluster_version = {.version = 7}};
-    assert_int_equal(world_apply(w, &cmd).code, STATUS_OK);
-    world_run(w, 100);
-    forget_lines(w);
-}
-
-static int setup(void **state)
-{
-    (void)world_setup_led(state);
-    finalize(*state);
-    return 0;
-}
-
 static void scale_with(struct world *w, struct pair *args, size_t count)
 {
     const struct message m = {
@@ -259,13 +243,7 @@ static void bad_values_are_refused(void **state)
     assert_int_equal(catalog_function_find(core_catalog(w->core), "f")->overrides.count, 0);
 }
 
-static void an_older_cluster_refuses_it(void **state)
-{
-    SCALE(*state, ARG("min", "1"));
-    said(*state, "skep function scale needs cluster version 7");
-}
-
-#define CASE(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
+#define CASE(name) cmocka_unit_test_setup_teardown(name, world_setup_led, world_teardown)
 
 int main(void)
 {
@@ -281,8 +259,6 @@ int main(void)
         CASE(a_buffer_stays_while_there_is_work),
         CASE(a_buffer_stays_within_max_and_free_capacity),
         CASE(bad_values_are_refused),
-        cmocka_unit_test_setup_teardown(an_older_cluster_refuses_it, world_setup_led,
-                                        world_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,6 +5,7 @@
 
 #include <cmocka.h>
 
+#include "proto/stored_versions.h"
 #include "tests/unit/scheduler/durable_kit.h"
 
 #include <stdio.h>
@@ -256,13 +257,6 @@ static void a_run_on_request_drops_no_missed_time(void **state)
     run_now(w, "", "CONFLICT a run of f is due");
 }
 
-static void version_raise(struct world *w, uint32_t version)
-{
-    const struct command raise = {.type = COMMAND_CLUSTER_VERSION,
-                                  .command_cluster_version = {.version = version}};
-    assert_int_equal(world_apply(w, &raise).code, STATUS_OK);
-}
-
 static void has(struct world *w, const char *text)
 {
     if (strstr(w->text, text) == NULL) {
@@ -276,7 +270,6 @@ static void runs_that_catch_up_keep_their_own_times_in_all_attempts(void **state
     struct world *w = *state;
     struct schedule_spec every = {
         .name = "tick", .cron = "@every 10s", .payload = bytes_of("t", 1), .catch_up = 1};
-    version_raise(w, 20);
     w->spec.schedules = &every;
     w->spec.schedules_count = 1;
     w->spec.scale_min = w->spec.scale_max = 1;
@@ -299,17 +292,16 @@ static void a_run_on_request_is_scheduled_for_the_second_of_the_request(void **s
 {
     struct world *w = *state;
     struct schedule_spec every;
-    version_raise(w, 20);
     schedule_with(w, &every, "");
     world_run(w, 3500);
     run_now(w, "", " t for 1700000003000\n");
 }
 
-static void an_older_cluster_stores_no_scheduled_time(void **state)
+static void a_log_of_version_19_stores_no_scheduled_time(void **state)
 {
     struct world *w = *state;
     struct schedule_spec every;
-    version_raise(w, 19);
+    world_replay_as(w, VERSION_19);
     schedule_with(w, &every, "");
     world_run(w, 11000);
     has(w, "invoke v2.1 i1 t\n");
@@ -335,7 +327,7 @@ int main(void)
         LED(a_run_on_request_drops_no_missed_time),
         LED(runs_that_catch_up_keep_their_own_times_in_all_attempts),
         LED(a_run_on_request_is_scheduled_for_the_second_of_the_request),
-        LED(an_older_cluster_stores_no_scheduled_time),
+        LED(a_log_of_version_19_stores_no_scheduled_time),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

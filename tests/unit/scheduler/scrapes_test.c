@@ -7,8 +7,6 @@
 /* i2 of a/llm is ready on n1. */
 static void have_server(struct world *w)
 {
-    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = TENANT_METRICS_VERSION);
-    core_agent_speaks(w->core, 101, TENANT_METRICS_VERSION);
     w->spec.web_metrics = "/stats";
     w->spec.scale_min = 1;
     world_deploy(w, "a/llm", 3);
@@ -81,21 +79,13 @@ static void the_path_is_that_of_the_instances_own_revision(void **state)
     assert_int_equal(target_find(w, "hidden/f", 1, &target), STATUS_NOT_FOUND);
 }
 
-/* It would ignore the request's new fields, and answer with the metrics of its node. */
-static void an_older_agent_is_not_asked(void **state)
+static void an_absent_agent_is_not_asked(void **state)
 {
     struct world *w = *state;
     struct scrape_target target;
     have_server(w);
-    struct instance_report ready = report_n(w, 2, INSTANCE_READY);
-    ready.function = "a/llm";
-    ready.revision = world_revision(3);
     agent_close(w, 1);
     assert_int_equal(target_find(w, "a/llm", 2, &target), STATUS_UNAVAILABLE);
-    agent_open(w, 1);
-    core_agent_speaks(w->core, 101, TENANT_METRICS_VERSION - 1);
-    agent_register(w, 1, &(struct node_register){.instances = &ready, .instances_count = 1});
-    assert_int_equal(target_find(w, "a/llm", 2, &target), STATUS_UNSUPPORTED);
 }
 
 int main(void)
@@ -105,7 +95,7 @@ int main(void)
         WITH(setup, a_private_namespace_takes_a_role_within_it),
         WITH(setup_report, a_private_namespace_takes_a_role_within_it),
         WITH(setup, the_path_is_that_of_the_instances_own_revision),
-        WITH(setup, an_older_agent_is_not_asked),
+        WITH(setup, an_absent_agent_is_not_asked),
     };
     return cmocka_run_group_tests_name("scrapes", tests, NULL, NULL);
 }

@@ -6,7 +6,6 @@
 
 #include <cmocka.h>
 
-#include "proto/version.h"
 #include "tests/unit/scheduler/world.h"
 
 #include <string.h>
@@ -52,10 +51,6 @@ static void have_deployed(struct world *w, uint32_t version)
 {
     static struct secret_use use;
     use = (struct secret_use){.name = "db", .version = version, .env = ""};
-    const struct command rise = {.type = COMMAND_CLUSTER_VERSION,
-                                 .by = "scheduler",
-                                 .command_cluster_version = {.version = VERSION_LATEST}};
-    assert_int_equal(world_apply(w, &rise).code, STATUS_OK);
     set(w, "one");
     w->spec.secrets = &use;
     w->spec.secrets_count = 1;

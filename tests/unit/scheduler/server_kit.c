@@ -3,30 +3,15 @@
 struct world *w;
 uint64_t requests;
 
-void version_set(uint32_t version)
-{
-    const struct command cmd = {
-        .type = COMMAND_CLUSTER_VERSION, .by = "", .command_cluster_version = {.version = version}};
-    assert_true(status_is_ok(world_apply(w, &cmd)));
-}
-
-int setup_version_11(void **state)
+int setup(void **state)
 {
     const int rc = world_setup_led(state);
     w = *state;
-    version_set(11);
     w->unnamed = true;
     w->spec.web = true;
     w->spec.concurrency = 8;
     w->spec.queue_max = 100;
     w->spec.timeout_ms = TIMEOUT_MS;
-    return rc;
-}
-
-int setup(void **state)
-{
-    const int rc = setup_version_11(state);
-    version_set(VERSION_LATEST);
     return rc;
 }
 

@@ -9,7 +9,6 @@
 
 #include <cmocka.h>
 
-#include "proto/version.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/model/functions.h"
@@ -31,8 +30,6 @@ enum { AGENT_1 = 101, TIMEOUT_MS = 120000, GRACE_MS = 30000 };
 extern struct world *w;
 extern uint64_t requests;
 
-void version_set(uint32_t version);
-int setup_version_11(void **state);
 int setup(void **state);
 struct function_state *function(void);
 bool said(const char *text);

@@ -33,17 +33,6 @@ static void a_batch_still_fills(void **state)
     }
 }
 
-static void instances_from_before_version_12_are_packed_until_it_is_finalized(void **state)
-{
-    (void)state;
-    serve(2, 1, 2);
-    const unsigned first = finish(send_get(), STATUS_OK);
-    assert_int_equal(finish(send_get(), STATUS_OK), first);
-    version_set(12);
-    const unsigned next = place_of(send_get());
-    assert_int_not_equal(place_of(send_get()), next);
-}
-
 static void lasting_load_adds_an_instance_that_becomes_surplus_and_stops(void **state)
 {
     struct attempt *open[7];
@@ -351,7 +340,6 @@ static void an_instance_whose_callers_give_up_is_replaced(void **state)
  * body comes after so long, if at all. */
 static uint32_t upload_times_out(uint64_t body_ms, bool ends)
 {
-    core_agent_speaks(w->core, AGENT_1, VERSION_LATEST);
     serve(2, 1, 1);
     (void)finish(send_get(), STATUS_OK);
     const struct message call = {
@@ -397,17 +385,6 @@ static void an_upload_that_ends_just_before_the_timeout_is_not_the_handlers_fail
 }
 
 /* ---- The caller's name ---- */
-
-static void the_leader_names_the_caller_for_an_older_agent(void **state)
-{
-    (void)state;
-    serve(2, 1, 1);
-    w->unnamed = false;
-    core_agent_speaks(w->core, AGENT_1, HTTP_CALLER_VERSION - 1);
-    (void)send_as("GET / HTTP/1.1\r\nskep_caller: user/forged\r\n\r\n", (struct id128){0}, 0);
-    assert_true(said("GET / HTTP/1.1\r\nskep-caller: user/"));
-    assert_false(said("forged"));
-}
 
 /* ---- Connections ---- */
 
@@ -527,9 +504,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(needed_instances_take_turns_and_share_the_load),
         TEST(a_batch_still_fills),
-        cmocka_unit_test_setup_teardown(
-            instances_from_before_version_12_are_packed_until_it_is_finalized, setup_version_11,
-            world_teardown),
         TEST(lasting_load_adds_an_instance_that_becomes_surplus_and_stops),
         TEST(an_instance_at_its_cpu_request_gets_help_if_work_can_be_shared),
         TEST(a_burst_gets_its_instances_after_two_reports),
@@ -552,7 +526,6 @@ int main(void)
         TEST(a_handler_that_hangs_after_a_complete_upload_has_failed),
         TEST(an_upload_that_stalls_is_not_the_handlers_failure),
         TEST(an_upload_that_ends_just_before_the_timeout_is_not_the_handlers_failure),
-        TEST(the_leader_names_the_caller_for_an_older_agent),
         TEST(connections_give_up_their_slots_up_to_their_bound),
         TEST(the_timeout_spares_websockets_and_event_streams_of_a_get),
         TEST(a_call_waits_for_the_instance_that_it_names),

@@ -7,7 +7,6 @@
 #include <cmocka.h>
 
 #include "common/silence.h"
-#include "proto/version.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
@@ -170,9 +169,6 @@ static void a_lost_node_keeps_its_route_until_a_deploy(void **state)
 {
     struct world *w = *state;
     struct web_gateway said = {.domain = "", .certificate = "", .router = "127.0.0.1:1"};
-    const struct command upgrade = {.type = COMMAND_CLUSTER_VERSION,
-                                    .command_cluster_version = {.version = VERSION_LATEST}};
-    assert_true(status_is_ok(world_apply(w, &upgrade)));
     minimum_start(w, 1, 1);
     instance_find(w->core, instance_n(w, 1))->key = KEY;
     w->core->env.send = route_note;

@@ -142,7 +142,7 @@ static void gateways_may_have_their_common_name_from_their_files(void **state)
     expect_points(*state, "");
 }
 
-static void older_daemons_with_one_address_share_a_machine(void **state)
+static void daemons_without_a_machine_id_are_grouped_by_address(void **state)
 {
     daemons[W1] = (struct connected_daemon){ROLE_WEB, "w1", 0, "10.0.0.9:1", false, false};
     daemons[W2] = (struct connected_daemon){ROLE_WEB, "w2", 0, "10.0.0.9:2", false, false};
@@ -245,7 +245,7 @@ int main(void)
         TEST(two_gateways_on_a_machine_are_no_redundancy),
         TEST(urls_need_a_name_for_all_gateways),
         TEST(gateways_may_have_their_common_name_from_their_files),
-        TEST(older_daemons_with_one_address_share_a_machine),
+        TEST(daemons_without_a_machine_id_are_grouped_by_address),
         TEST(a_server_of_backups_counts_only_inside_the_cluster),
         TEST(volumes_on_a_local_disk_stay_single_when_exported),
         TEST(an_nfs_server_counts_only_inside_the_cluster),

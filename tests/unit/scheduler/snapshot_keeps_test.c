@@ -82,7 +82,7 @@ static void a_schedule_needs_the_snapshot_only_for_its_run(void **state)
 /* ---- The message ---- */
 
 /* Whether a plan follows the end of the second of two instances; none follows the first. */
-static bool is_planned(struct world *w, bool idle_auto, uint32_t agent_version)
+static bool is_planned(struct world *w, bool idle_auto)
 {
     struct snapshot_report report = {.revision = world_revision(2),
                                      .function = "f",
@@ -95,7 +95,6 @@ static bool is_planned(struct world *w, bool idle_auto, uint32_t agent_version)
     world_deploy(w, "f", 2);
     agent_close(w, 1);
     agent_open(w, 1);
-    core_agent_speaks(w->core, 101, agent_version);
     agent_register(w, 1, &(struct node_register){.snapshots = &all, .snapshots_count = 1});
     user_call(w, 1, 1, "f", "", 0);
     user_call(w, 1, 2, "f", "", 0);
@@ -114,19 +113,14 @@ static bool is_planned(struct world *w, bool idle_auto, uint32_t agent_version)
 
 static void a_plan_follows_the_last_instance_of_a_node(void **state)
 {
-    assert_true(is_planned(*state, true, 7));
+    assert_true(is_planned(*state, true));
     user_query(*state, 9, "why", "f");
     expect_records(*state, "unload the idle memory snapshot on n1 in ");
 }
 
-static void an_older_agent_gets_no_plan(void **state)
-{
-    assert_false(is_planned(*state, true, 6));
-}
-
 static void a_fixed_idle_time_has_no_plan(void **state)
 {
-    assert_false(is_planned(*state, false, 7));
+    assert_false(is_planned(*state, false));
 }
 
 static bool is_unloaded_after(struct world *w, uint64_t uses)
@@ -147,7 +141,7 @@ static bool is_unloaded_after(struct world *w, uint64_t uses)
 static void a_superseded_snapshot_is_unloaded_once_per_use_and_leader(void **state)
 {
     struct world *w = *state;
-    assert_false(is_planned(w, false, 7));
+    assert_false(is_planned(w, false));
     world_deploy(w, "f", 3);
     assert_non_null(strstr(w->text, "a1 snapshot_keep"));
     assert_false(is_unloaded_after(w, 0));
@@ -172,7 +166,6 @@ int main(void)
         cmocka_unit_test(a_schedule_needs_the_snapshot_only_for_its_run),
         LED(a_plan_follows_the_last_instance_of_a_node),
         LED(a_superseded_snapshot_is_unloaded_once_per_use_and_leader),
-        LED(an_older_agent_gets_no_plan),
         LED(a_fixed_idle_time_has_no_plan),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

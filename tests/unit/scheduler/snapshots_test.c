@@ -198,6 +198,7 @@ static void only_an_offered_snapshot_of_the_current_revision_counts(void **state
     struct snapshot_report reports[] = {report("g", 1, SNAPSHOT_OFFERED, ""),
                                         report("g", 2, SNAPSHOT_QUARANTINED, "it crashed")};
     tell(w, 2, reports, 2);
+    expect(w, "a2 snapshot_keep\n"); /* It unloads the one of the replaced revision. */
     user_call(w, 1, 1, "g", "", 0);
     expect(w, "a1 start i1 g\n");
     w->spec.snapshot = "none";
@@ -352,6 +353,7 @@ static void each_action_concerns_what_it_can(void **state)
                                         report("g", 2, SNAPSHOT_REFUSED, "a timer"),
                                         report("f", 1, SNAPSHOT_OFFERED, "")};
     tell(w, 1, reports, 3);
+    expect(w, "a1 snapshot_keep\n");
     user_admin(w, 7, "snapshot.verify", "g", NULL, NULL);
     expect(w, "a1 snapshot_order 1 verify r1\n");
     user_admin(w, 8, "snapshot.renew", "g", NULL, NULL);

@@ -1,5 +1,5 @@
 /* Single sign-on in the replicated state: links, groups, nonces and certificates. */
-#define ACCESS_TEST_VERSION SSO_VERSION
+#define ACCESS_TEST_VERSION VERSION_LATEST
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/access_reviews.h"
 #include "scheduler/state/sso.h"
@@ -29,13 +29,15 @@ static enum status_code link_change(const char *by, const char *name, enum sso_c
     return AS(by, SSO_USER, sso_user, .name = name, .change = how, .subject = "");
 }
 
+static const char *email = ""; /* verified */
+
 static enum status_code replay(const char *name, const char *subject, const char *group)
 {
     const struct name group_name = sso_group_name(group);
     return AS(name, SSO_LOGIN, sso_login, .name = name, .subject = subject,
               .groups = &(struct text){group_name.text}, .groups_count = 1, .strength = "acr:phr",
               .nonce = nonce, .family = family, .options_index = catalog.access.sso->index,
-              .address = "");
+              .address = "", .email = email);
 }
 
 static enum status_code login(const char *name, const char *subject, const char *group)
@@ -132,7 +134,12 @@ static void an_account_takes_no_name_of_another(void **state)
     }
     IS(INVALID, login("token.ci", "2", "sre"));
     IS(DENIED, login("dan", "2", "unmapped"));
-    IS(OK, login("olga", "2", "unmapped")); /* A binding may precede the first login. */
+    /* A binding may precede the first login, if a verified address proves the name. */
+    IS(DENIED, login("olga", "2", "unmapped"));
+    IS(OK, grant("olga", sso_user_name("otto@a.test").text, "viewer", "a", 0));
+    email = "otto@a.test";
+    IS(OK, login(sso_user_name(email).text, "2", "unmapped"));
+    email = "";
     IS(DENIED, link_change("sam", "carl", SSO_LINK));
     IS(OK, link_change("alice", "carl", SSO_LINK));
     IS(OK, login("carl", "3", "unmapped"));

@@ -6,7 +6,6 @@
 
 #include <cmocka.h>
 
-#include "proto/version.h"
 #include "scheduler/core/invocations/streams.h"
 #include "tests/unit/scheduler/world.h"
 
@@ -206,12 +205,9 @@ static void input_before_the_first_item_ends_the_call(void **state)
 static void a_namespace_has_a_bound_of_streams(void **state)
 {
     struct world *w = *state;
-    const struct command version = {
-        .type = COMMAND_CLUSTER_VERSION, .by = "", .command_cluster_version = {VERSION_LATEST}};
     const struct command other = {.type = COMMAND_NAMESPACE_PUT,
                                   .by = "",
                                   .command_namespace_put = {.name = "b", .owner = "ann"}};
-    assert_int_equal(world_apply(w, &version).code, STATUS_OK);
     w->spec.queue_max = 2 * STREAMS_MAX;
     world_deploy(w, "g", 1);
     for (uint64_t n = 1; n < STREAMS_MAX; n++) {
@@ -278,7 +274,6 @@ static int setup_upload(void **state)
     agent_close(w, 1);
     agent_open(w, 1);
     agent_register(w, 1, &(struct node_register){.answers_former = true});
-    core_agent_speaks(w->core, AGENT_1, VERSION_LATEST);
     upload(w, STREAM_ALL);
     agent_ready(w, 1, 1);
     forget_lines(w);
@@ -324,17 +319,6 @@ static void an_upload_is_not_run_again_after_the_first_credit(void **state)
     expect(w, "u1 credit 7 65536\nu1 call_reply 7 UNKNOWN refused\n");
 }
 
-static void an_older_agent_gets_no_upload(void **state)
-{
-    struct world *w = *state;
-    succeed(w, 0);
-    core_agent_speaks(w->core, AGENT_1, 11);
-    forget_lines(w);
-    upload(w, STREAM_ALL);
-    expect(w, "u1 call_reply 7 UNSUPPORTED the request has more than 4 MiB, which needs an upgrade "
-              "of the agent that runs the function\n");
-}
-
 static void only_an_upload_that_streams_has_a_first_credit(void **state)
 {
     struct world *w = *state;
@@ -367,7 +351,6 @@ int main(void)
         UPLOAD(a_body_before_the_first_credit_ends_the_call),
         UPLOAD(an_upload_is_queued_again_before_the_first_credit),
         UPLOAD(an_upload_is_not_run_again_after_the_first_credit),
-        UPLOAD(an_older_agent_gets_no_upload),
         TEST(only_an_upload_that_streams_has_a_first_credit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

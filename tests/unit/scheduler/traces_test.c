@@ -6,7 +6,6 @@
 
 #include <cmocka.h>
 
-#include "proto/version.h"
 #include "tests/unit/scheduler/durable_kit.h"
 
 #define TRACE "0123456789abcdef0123456789abcdef"
@@ -36,16 +35,6 @@ static void spawn_traced(struct world *w, const char *key, const char *context)
     user_spawn(w, 1, 7, &(struct spawn){.key = key, .trace = bytes_of(context, strlen(context))});
 }
 
-static void finalize(struct world *w)
-{
-    const struct command version = {.type = COMMAND_CLUSTER_VERSION,
-                                    .time_ms = w->now.unix_ms,
-                                    .by = "",
-                                    .command_cluster_version = {VERSION_LATEST}};
-    assert_int_equal(world_apply(w, &version).code, STATUS_OK);
-    forget_lines(w);
-}
-
 static size_t stored_bytes(struct world *w, unsigned invocation)
 {
     const struct job_table *t = &core_catalog(w->core)->jobs;
@@ -72,7 +61,6 @@ static void a_call_keeps_its_context_in_the_queue_and_tells_of_its_wait(void **s
 static void an_invalid_context_is_dropped(void **state)
 {
     struct world *w = warm(state);
-    finalize(w);
     call_traced(w, 7, PARENT "a=1\r\nhost: other");
     said(w, "invoke v2.1 i1 \n");
     agent_result(w, 1, 2, 1, 1, STATUS_OK, "");
@@ -80,18 +68,10 @@ static void an_invalid_context_is_dropped(void **state)
     said(w, "invoke v3.1 i1 \n");
 }
 
-static void an_older_cluster_takes_a_spawn_without_its_context(void **state)
-{
-    struct world *w = warm(state);
-    spawn_traced(w, "", CONTEXT);
-    said(w, "invoke v2.1 i1 \n");
-}
-
 static void each_attempt_has_the_context_of_the_first_spawn(void **state)
 {
     struct world *w = *state;
     warm_with(w, 1);
-    finalize(w);
     spawn_traced(w, "k", CONTEXT);
     said(w, "invoke v2.1 i1  [" CONTEXT " ");
     spawn_traced(w, "k", "00-" TRACE "-00000000000000b2-00");
@@ -112,7 +92,6 @@ static void each_attempt_has_the_context_of_the_first_spawn(void **state)
 static void a_leader_from_a_snapshot_has_the_context(void **state)
 {
     struct world *w = *state;
-    finalize(w);
     spawn_traced(w, "", CONTEXT);
     struct buffer whole = {0};
     world_snapshot(w, &whole);
@@ -138,7 +117,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         LED(a_call_keeps_its_context_in_the_queue_and_tells_of_its_wait),
         LED(an_invalid_context_is_dropped),
-        LED(an_older_cluster_takes_a_spawn_without_its_context),
         LED(each_attempt_has_the_context_of_the_first_spawn),
         LED(a_leader_from_a_snapshot_has_the_context),
     };

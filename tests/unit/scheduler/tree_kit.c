@@ -48,7 +48,7 @@ void deploy(struct function f)
 void node_add(unsigned n)
 {
     agent_open(w, n);
-    agent_register(w, n, &(struct node_register){.idle_frees_cpu = true});
+    agent_register_empty(w, n);
 }
 
 /* Valid until the next call. */
@@ -69,9 +69,7 @@ static struct gpu_inventory *gpus_clean(size_t count)
 void gpu_node_add(unsigned n, uint32_t gpus)
 {
     agent_open(w, n);
-    agent_register(
-        w, n,
-        &(struct node_register){.idle_frees_cpu = true, .gpu = gpus_clean(gpus), .gpu_count = 1});
+    agent_register(w, n, &(struct node_register){.gpu = gpus_clean(gpus), .gpu_count = 1});
 }
 
 void namespace_add(const char *name)
@@ -85,10 +83,6 @@ int setup(void **state)
     (void)world_setup_led(state);
     w = *state;
     slow = broken = 0;
-    apply((struct command){.type = COMMAND_CLUSTER_VERSION,
-                           .command_cluster_version = {VERSION_LATEST}});
-    agent_close(w, 1);
-    node_add(1);
     w->spec.timeout_ms = w->spec.startup_timeout_ms = LONG_MS;
     return 0;
 }
@@ -161,8 +155,7 @@ void leader_change(void)
     unsigned count = 0;
     for (const struct node *n = w->core->nodes; n != NULL; n = n->hh.next, count++) {
         struct node_register *r = &nodes[count];
-        *r = (struct node_register){
-            .idle_frees_cpu = true, .instances = reports[count], .attempts = attempts[count]};
+        *r = (struct node_register){.instances = reports[count], .attempts = attempts[count]};
         for (const struct instance *i = n->instances; i != NULL; i = i->node_next) {
             const struct function_spec *spec = &i->function->current->spec;
             const struct attempt *a = i->attempts;
@@ -237,9 +230,6 @@ void user_spawns(const char *name)
 
 void user_opens_sandbox(const char *name)
 {
-    for (const struct node *n = w->core->nodes; n != NULL; n = n->hh.next) {
-        core_agent_speaks(w->core, n->peer, VERSION_LATEST);
-    }
     user_spawn(w, 1, ++requests, &(struct spawn){.function = name, .hold = HOLD_HANDLER});
     settle();
 }

@@ -316,7 +316,6 @@ static void no_client_puts_a_step_or_a_saved_sandbox(void **state)
 static void chunks_in_progress_leave_capacity(void **state)
 {
     struct world *w = *state;
-    version(w, IMAGE_CONTENT_VERSION);
     assert_int_equal(largest_image_begin("shop"), STATUS_CONFLICT);
     assert_int_equal(chunk_put(w, "shop", 0), STATUS_OK);
     assert_int_equal(deploy_begin(w, "shop", 0), STATUS_OK);
@@ -368,7 +367,7 @@ static void image_begin(const struct digest *list, uint64_t bytes, uint32_t chun
 
 static void the_lists_of_an_image_are_read_off_the_loop(void **state)
 {
-    version(*state, IMAGE_CONTENT_VERSION);
+    (void)state;
     const struct digest list = list_of_one(chunk_n("shop", 0).digest, true);
     image_begin(&list, IMAGE_SMALL_BYTES_MAX, IMAGE_CONTENT_CHUNKS_MAX);
     image_begin(&list, BYTES + 1, 1);
@@ -401,22 +400,18 @@ static enum status_code newer_form_put(const char *name, bool named_by_lists)
 }
 
 /* CONFLICT means that the leader waits for the chunk. */
-static void newer_forms_of_images_wait_for_version_21(void **state)
+static void an_image_needs_no_chunks_of_fixed_size(void **state)
 {
-    version(*state, IMAGE_NAME_VERSION - 1);
-    assert_int_equal(newer_form_put("a", false), STATUS_UNSUPPORTED);
-    assert_int_equal(newer_form_put(LAYER_NAME_PREFIX "python", false), STATUS_CONFLICT);
-    assert_int_equal(newer_form_put(LAYER_NAME_PREFIX "python", true), STATUS_UNSUPPORTED);
-    said("needs cluster version 21");
-    version(*state, IMAGE_NAME_VERSION);
+    (void)state;
     assert_int_equal(newer_form_put("a", false), STATUS_CONFLICT);
+    assert_int_equal(newer_form_put(LAYER_NAME_PREFIX "python", false), STATUS_CONFLICT);
     assert_int_equal(newer_form_put(LAYER_NAME_PREFIX "python", true), STATUS_CONFLICT);
 }
 
 static void a_damaged_list_is_removed(void **state)
 {
     char hex[DIGEST_STRING_BYTES], name[128], path[PATH_BYTES];
-    version(*state, IMAGE_CONTENT_VERSION);
+    (void)state;
     const struct digest list = list_of_one(chunk_n("shop", 0).digest, true);
     digest_format(&list, hex);
     (void)snprintf(name, sizeof name, "chunks/%.2s/%s", hex, hex + 2);
@@ -430,7 +425,6 @@ static void a_damaged_list_is_removed(void **state)
 static void a_collection_under_way_spares_an_image_once_it_is_listed(void **state)
 {
     struct world *w = *state;
-    version(w, IMAGE_CONTENT_VERSION);
     assert_int_equal(chunk_put(w, "shop", 0), STATUS_OK);
     const struct digest chunk = chunk_n("shop", 0).digest, list = list_of_one(chunk, true);
     struct chunk_sweep *sweep = sweep_begin(w);
@@ -443,7 +437,6 @@ static void a_collection_under_way_spares_an_image_once_it_is_listed(void **stat
 static void only_the_same_file_replaces_the_chunks_of_a_shared_image(void **state)
 {
     struct world *w = *state;
-    version(w, IMAGE_CONTENT_VERSION);
     assert_int_equal(chunk_put(w, "shop", 0), STATUS_OK);
     assert_int_equal(chunk_put(w, "shop", 1), STATUS_OK);
     const struct digest file = chunk_n("shop", 0).digest, fixed = list_of_one(file, false);
@@ -573,7 +566,7 @@ int main(void)
         TEST(no_client_puts_a_step_or_a_saved_sandbox),
         TEST(the_lists_of_an_image_are_read_off_the_loop),
         TEST(a_damaged_list_is_removed),
-        TEST(newer_forms_of_images_wait_for_version_21),
+        TEST(an_image_needs_no_chunks_of_fixed_size),
         TEST(a_collection_under_way_spares_an_image_once_it_is_listed),
         TEST(only_the_same_file_replaces_the_chunks_of_a_shared_image),
         TEST(a_deploy_does_not_reach_a_later_namespace_of_the_same_name),

@@ -13,22 +13,26 @@ static struct {
     struct gpu_inventory inventory;
     struct instance_usage instances[2];
     size_t count;
-    bool idle_frees_cpu;
+    bool idles; /* otherwise i1 runs a call of a former leader, and so reserves its CPU */
     unsigned beats_without_inventory; /* the next ones */
 } big;
 
 static void big_register(struct world *w, struct instance_report *instances, size_t count)
 {
+    struct attempt_report call = {.invocation = {7, 7},
+                                  .attempt = 1,
+                                  .instance = count > 0 ? instances->instance : (struct id128){0}};
     const struct message m = {.type = MESSAGE_NODE_REGISTER,
                               .term = w->core->term,
                               .node_register = {.boot = 1,
                                                 .cpu_millis = 8000,
                                                 .memory_bytes = UINT64_C(4096) * MIB,
-                                                .idle_frees_cpu = big.idle_frees_cpu,
                                                 .gpu = &big.inventory,
                                                 .gpu_count = 1,
                                                 .instances = instances,
-                                                .instances_count = count}};
+                                                .instances_count = count,
+                                                .attempts = &call,
+                                                .attempts_count = count > 0 && !big.idles}};
     core_receive(w->core, w->now, AGENT + 1, &m);
     world_commit(w);
 }
@@ -52,12 +56,27 @@ static void run_seconds(struct world *w, unsigned seconds)
     }
 }
 
+static void instance_return(struct world *w)
+{
+    struct instance_report r = report_n(w, 1, INSTANCE_READY);
+    r.function = "g";
+    r.revision = world_revision(2);
+    r.cpu_millis = 1500;
+    r.memory_bytes = BIG_BYTES;
+    r.gpus = &(struct text){"GPU-1"};
+    r.gpus_count = 1;
+    big_register(w, &r, 1);
+}
+
 static void big_start(struct world *w, const char *function)
 {
     const unsigned n = (unsigned)big.count + 1;
     user_call(w, 1, n, function, "", 0);
     agent_ready(w, 2, n);
     agent_result(w, 2, n, 1, n, STATUS_OK, "");
+    agent_close(w, 2);
+    agent_open(w, 2);
+    instance_return(w);
     big.instances[big.count++] =
         (struct instance_usage){.instance = instance_n(w, n), .memory_bytes = (uint64_t)48 * MIB};
 }
@@ -205,18 +224,6 @@ static void the_end_of_a_month_divides_an_instance(void **state)
 
 /* ---- Leaders ---- */
 
-static void instance_return(struct world *w)
-{
-    struct instance_report r = report_n(w, 1, INSTANCE_READY);
-    r.function = "g";
-    r.revision = world_revision(2);
-    r.cpu_millis = 1500;
-    r.memory_bytes = BIG_BYTES;
-    r.gpus = &(struct text){"GPU-1"};
-    r.gpus_count = 1;
-    big_register(w, &r, 1);
-}
-
 static void leader_change(struct world *w, unsigned leaderless_seconds)
 {
     const uint64_t term = w->core->term + 1;
@@ -261,11 +268,11 @@ static void the_gpu_use_of_an_outage_needs_no_inventory_in_a_heartbeat(void **st
 static void an_idle_instance_reserves_no_cpu_during_an_outage(void **state)
 {
     struct world *w = *state;
+    big.idles = true;
     big_start(w, "g");
     run_seconds(w, 10);
     flush(w);
     const uint64_t before = committed(w, 0).values[LEDGER_CPU_RESERVED];
-    big.idle_frees_cpu = true;
     leader_change(w, 600);
     world_tick(w, 100);
     core_receive(w->core, w->now, AGENT + 1, &(struct message){.type = MESSAGE_HEARTBEAT});
@@ -381,20 +388,9 @@ static int usage_as(struct world *w, uint64_t peer, const char *by)
     return query_as(w, peer, (struct query){.what = "usage", .by = by});
 }
 
-static void an_older_cluster_stores_nothing(void **state)
-{
-    struct world *w = *state;
-    end_call(w, "a/f", STATUS_OK, "");
-    flush(w);
-    assert_null(w->core->catalog.usage);
-    assert_int_equal(usage_as(w, ALICE, ""), -1);
-    assert_non_null(strstr(w->text, "needs cluster version 20"));
-}
-
 static void a_team_sees_only_its_own(void **state)
 {
     struct world *w = *state;
-    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = VERSION_LATEST);
     world_deploy(w, "hidden/g", 1);
     end_call(w, "a/f", STATUS_OK, "");
     end_call(w, "hidden/g", STATUS_OK, "");
@@ -427,7 +423,6 @@ bool counted_sees(const struct core *c, const char *name)
 static void a_query_checks_only_the_namespaces_of_the_askers_bindings(void **state)
 {
     struct world *w = *state;
-    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = VERSION_LATEST);
     world_deploy(w, "a/g", 1);
     end_call(w, "a/f", STATUS_OK, "");
     end_call(w, "a/g", STATUS_OK, "");
@@ -449,7 +444,6 @@ static void a_query_checks_only_the_namespaces_of_the_askers_bindings(void **sta
 static void a_new_namespace_inherits_nothing_and_operators_keep_the_old(void **state)
 {
     struct world *w = *state;
-    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = VERSION_LATEST);
     end_call(w, "a/f", STATUS_OK, "");
     end_call(w, "a/f", STATUS_OK, "");
     ALICE_DOES(w, FUNCTION_DELETE, function_delete, .name = "a/f");
@@ -499,7 +493,6 @@ int main(void)
         WITH(setup_big, a_lost_node_that_returns_is_not_counted_twice),
         WITH(setup_big, a_refused_command_is_proposed_again),
         WITH(setup_big, many_functions_go_in_parts_and_less_often),
-        WITH(setup, an_older_cluster_stores_nothing),
         WITH(setup, a_team_sees_only_its_own),
         WITH(setup, a_query_checks_only_the_namespaces_of_the_askers_bindings),
         WITH(setup, a_new_namespace_inherits_nothing_and_operators_keep_the_old),

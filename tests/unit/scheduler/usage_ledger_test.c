@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "proto/codec.h"
+#include "proto/version.h"
 #include "scheduler/state/catalog.h"
 #include "scheduler/state/values/usage_ledger.h"
 
@@ -43,7 +44,7 @@ static uint64_t calls_of(const struct usage_ledger *l, uint32_t month, const cha
 static size_t expect_same_after_snapshot(const struct usage_ledger *l, uint64_t now_ms)
 {
     struct arena a = {.bytes_max = SIZE_MAX / 2};
-    struct state state = {.cluster_version = POOL_LEDGER_VERSION, .time_ms = now_ms}, back;
+    struct state state = {.cluster_version = VERSION_LATEST, .time_ms = now_ms}, back;
     struct buffer encoded = {0};
     struct usage_ledger *copy = NULL;
     assert_int_equal(usage_ledger_export(l, &a, &state).code, STATUS_OK);

@@ -7,6 +7,7 @@
 
 #include "common/store/digest.h"
 #include "proto/codec.h"
+#include "proto/version.h"
 #include "scheduler/state/catalog_restore.h"
 #include "scheduler/state/revision_history.h"
 #include "scheduler/state/vulns.h"
@@ -120,7 +121,7 @@ static int setup(void **state)
 {
     (void)state;
     now_ms = 1000 * DAY;
-    catalog = (struct catalog){.cluster_version = VULNS_VERSION};
+    catalog = (struct catalog){.cluster_version = VERSION_LATEST};
     image_put(1, OLD);
     report(OLD, "CVE-1", VULN_HIGH);
     scan_end();
@@ -316,7 +317,7 @@ static void a_snapshot_and_a_backup_keep_findings(void **state)
     struct arena a = {0};
     struct state s;
     struct buffer bytes = {0};
-    struct catalog copy = {0}, restored = {.cluster_version = VULNS_VERSION};
+    struct catalog copy = {0}, restored = {.cluster_version = VERSION_LATEST};
     assert_true(status_is_ok(catalog_export(&catalog, &a, &s)));
     assert_true(status_is_ok(state_encode(&s, &bytes)));
     assert_true(status_is_ok(state_decode(bytes_of(bytes.data, bytes.size), &a, &s, &said)));
@@ -335,7 +336,6 @@ static void a_snapshot_and_a_backup_keep_findings(void **state)
 static void a_report_reaches_a_canary(void **state)
 {
     (void)state;
-    catalog.cluster_version = 10;
     deploy(1, "", CURED);
     struct function_spec spec = {.name = "f", .image = ""};
     struct release_step steps[] = {{10}};
@@ -357,7 +357,6 @@ static void a_report_reaches_a_canary(void **state)
 static void a_finding_stays_while_an_earlier_revision_may_serve(void **state)
 {
     (void)state;
-    catalog.cluster_version = ACCESS_VERSION_PRINCIPALS;
     deploy(1, "", STILL_OLD);
     report(STILL_OLD, "CVE-1", VULN_HIGH);
     scan_end();
@@ -379,7 +378,6 @@ static void a_finding_stays_while_an_earlier_revision_may_serve(void **state)
 static void an_exception_keeps_the_record_of_a_missed_deadline(void **state)
 {
     (void)state;
-    catalog.cluster_version = ACCESS_VERSION_PRINCIPALS;
     const uint64_t due_ms = finding("", "CVE-1")->found_ms + time_to_fix("CVE-1");
     now_ms = due_ms + DAY;
     assert_int_equal(decide(true, 0, DAY, "later"), STATUS_OK);

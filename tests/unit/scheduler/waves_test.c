@@ -52,7 +52,7 @@ static void a_burst_gets_two_starts_per_processor(void **state)
     expect(w, "a1 invoke v1.1 i1 \na1 start i3 herd\n");
 }
 
-static void an_older_agent_gets_all_starts_at_once(void **state)
+static void a_node_of_unknown_processors_gets_all_starts_at_once(void **state)
 {
     struct world *w = *state;
     node_returns(w, &(struct node_register){0});
@@ -197,7 +197,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
     const struct CMUnitTest tests[] = {
         TEST(a_burst_gets_two_starts_per_processor),
-        TEST(an_older_agent_gets_all_starts_at_once),
+        TEST(a_node_of_unknown_processors_gets_all_starts_at_once),
         TEST(a_start_that_returns_its_turn_admits_the_next),
         TEST(a_first_start_is_ordered_beyond_the_bound),
         TEST(a_second_function_still_fills_the_line),

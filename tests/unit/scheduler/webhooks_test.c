@@ -6,7 +6,6 @@
 
 #include <cmocka.h>
 
-#include "proto/version.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/server/webhook_request.h"
 #include "scheduler/state/catalog_restore.h"
@@ -149,9 +148,6 @@ static int setup(void **state)
     world_send = w->core->env.send;
     w->core->env.send = on_send;
     w->alive[1] = true;
-    (void)apply(w, (struct command){.type = COMMAND_CLUSTER_VERSION,
-                                    .command_cluster_version = {.version = VERSION_LATEST}})
-        .code;
     admin(w, "webhook.set", "alerts", "url", URL, "71 OK");
     admin(w, "webhook.set", "heartbeat", "url", URL, "71 OK");
     return rc;

@@ -46,10 +46,6 @@ static int setup_default(void **state)
 /* Creates the first count of shop and bank. */
 static void namespaces_create(struct world *w, size_t count)
 {
-    const struct command version = {.type = COMMAND_CLUSTER_VERSION,
-                                    .by = "",
-                                    .command_cluster_version = {.version = ACCESS_VERSION}};
-    assert_int_equal(world_apply(w, &version).code, STATUS_OK);
     static const char *const names[] = {"shop", "bank"};
     for (size_t k = 0; k < count; k++) {
         const struct command cmd = {.type = COMMAND_NAMESPACE_PUT,

@@ -1,6 +1,5 @@
 #include "tests/unit/scheduler/workload.h"
 
-#include "proto/version.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/model/functions.h"
@@ -41,8 +40,6 @@ int workload_setup(void **state)
     (void)world_setup_led(&world);
     l->world = world;
     l->revisions = 1;
-    apply(l, (struct command){.type = COMMAND_CLUSTER_VERSION,
-                              .command_cluster_version = {.version = VERSION_LATEST}});
     *state = l;
     return 0;
 }

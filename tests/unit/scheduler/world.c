@@ -7,6 +7,10 @@
 
 #include "common/mem.h"
 #include "proto/codec.h"
+#include "proto/version.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/migration.h"
+#include "scheduler/state/catalog_internal.h"
 #include "tests/unit/scheduler/world.h"
 
 #include <stdio.h>
@@ -391,7 +395,7 @@ void expect_records(struct world *w, const char *text)
 
 /* ---- The world's own events ---- */
 
-struct world *world_new(const struct core_config *config)
+struct world *world_new_empty(const struct core_config *config)
 {
     struct world *w = mem_must(mem_zalloc(1, sizeof *w));
     const struct core_env env = {.data = w,
@@ -418,6 +422,27 @@ struct world *world_new(const struct core_config *config)
                                      .retry_factor_milli = 2000,
                                      .retry_cap_ms = 1000,
                                      .startup_timeout_ms = 5000};
+    return w;
+}
+
+void world_raise(struct world *w, uint32_t version)
+{
+    const struct command cmd = {.type = COMMAND_CLUSTER_VERSION,
+                                .by = "scheduler",
+                                .time_ms = w->now.unix_ms,
+                                .command_cluster_version.version = version};
+    assert_int_equal(world_apply(w, &cmd).code, STATUS_OK);
+}
+
+void world_replay_as(struct world *w, uint32_t version)
+{
+    catalog_version_put(&w->core->catalog, version);
+}
+
+struct world *world_new(const struct core_config *config)
+{
+    struct world *w = world_new_empty(config);
+    world_raise(w, VERSION_LATEST);
     return w;
 }
 
@@ -502,6 +527,10 @@ void world_deploy(struct world *w, const char *name, unsigned revision)
 
 void world_lead(struct world *w, uint64_t term)
 {
+    struct command migration;
+    if (migration_is_due(w->core, w->now, &migration)) {
+        assert_int_equal(world_apply(w, &migration).code, STATUS_OK);
+    }
     core_role(w->core, w->now, true, term, "s1", "127.0.0.1:1");
     commit_unless_held(w);
 }
@@ -619,6 +648,7 @@ void agent_open_as(struct world *w, unsigned n, uint64_t peer)
     char name[16];
     (void)snprintf(name, sizeof name, "n%u", n);
     open_peer(w, AGENT_PEERS + peer, ROLE_AGENT, name);
+    core_agent_speaks(w->core, AGENT_PEERS + peer, VERSION_LATEST);
     w->alive[n] = true;
 }
 

@@ -78,13 +78,20 @@ struct world {
     bool background;  /* in the report of agent_event */
 };
 
-/* cmocka fixtures; *state is the world. A follower without anything; a leader of term 5 with
- * users 1 and 2, node n1 up and function "f": concurrency 1, 100m and 100 bytes each of
- * WORLD_CPU and WORLD_MEMORY, at most 2 queued, idle after 1 s. */
+/* cmocka fixtures; *state is the world. A follower with only the latest cluster version; a leader
+ * of term 5 with users 1 and 2, node n1 up and function "f": concurrency 1, 100m and 100 bytes each
+ * of WORLD_CPU and WORLD_MEMORY, at most 2 queued, idle after 1 s. */
 int world_setup(void **state);
 int world_setup_led(void **state);
 int world_teardown(void **state);
 struct world *world_new(const struct core_config *config);
+
+/* For tests of stored logs and of upgrades. A follower that has applied nothing. */
+struct world *world_new_empty(const struct core_config *config);
+/* Applies the command that raises the cluster version. */
+void world_raise(struct world *w, uint32_t version);
+/* Later commands are applied as a log of that stored version is replayed. */
+void world_replay_as(struct world *w, uint32_t version);
 
 /* Asserts that exactly these lines were written since the last look, and forgets them; checks
  * the core's invariants. */
@@ -93,6 +100,7 @@ void forget_lines(struct world *w);
 /* Asserts that the last records hold this text. */
 void expect_records(struct world *w, const char *text);
 
+/* As the edge does, it first applies a migration that is due. */
 void world_lead(struct world *w, uint64_t term);
 void world_follow(struct world *w, const char *leader_address);
 void world_tick(struct world *w, uint64_t after_ms);
@@ -121,6 +129,7 @@ void user_outcome(struct world *w, uint64_t user, uint64_t request, unsigned inv
 void user_on_invocation(struct world *w, uint64_t request, const char *action, unsigned invocation);
 void user_query(struct world *w, uint64_t request, const char *what, const char *name);
 
+/* The agent says that it speaks the latest version. */
 void agent_open(struct world *w, unsigned n);
 void agent_open_as(struct world *w, unsigned n, uint64_t peer);
 void agent_close(struct world *w, unsigned n);

@@ -27,9 +27,6 @@ static int setup(void **state)
     (void)world_setup(state);
     struct world *w = *state;
     world_lead(w, WORLD_TERM);
-    const struct command version = {.type = COMMAND_CLUSTER_VERSION,
-                                    .command_cluster_version = {SIZES_VERSION}};
-    assert_int_equal(world_apply(w, &version).code, STATUS_OK);
     user_open(w, 1);
     agent_open(w, 1);
     agent_register(w, 1, &(struct node_register){.writable_root_why = WHY});
@@ -140,7 +137,7 @@ static void offers_come_from_the_nodes_that_a_namespace_may_use(void **state)
     struct world *w = *state;
     expect_offers(w, "",
                   "writable_root=false gvisor=false python= architecture=x86-64 gateway= "
-                  "read_only_steps=false");
+                  "read_only_steps=true");
     agent_open(w, 2);
     agent_register(
         w, 2,
@@ -157,10 +154,6 @@ static void offers_come_from_the_nodes_that_a_namespace_may_use(void **state)
     assert_int_equal(world_apply(w, &reserve).code, STATUS_OK);
     expect_offers(w, "default", "writable_root=false gvisor=false");
     expect_offers(w, "lab", "writable_root=true gvisor=true");
-    const struct command finalize = {.type = COMMAND_CLUSTER_VERSION,
-                                     .command_cluster_version = {STEP_READ_ONLY_VERSION}};
-    assert_int_equal(world_apply(w, &finalize).code, STATUS_OK);
-    expect_offers(w, "", "read_only_steps=true");
 }
 
 int main(void)
