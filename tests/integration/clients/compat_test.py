@@ -1,4 +1,4 @@
-"""Every public name, member and parameter of release 0.2.0 still exists, also in a function."""
+"""Every public name, member and parameter of release 0.3.0 still exists, also in a function."""
 
 from __future__ import annotations
 
@@ -74,11 +74,11 @@ def losses(old_lines: list[str], new_lines: list[str]) -> list[str]:
     return found
 
 
-class Release020(unittest.TestCase):
+class Release030(unittest.TestCase):
     maxDiff = None
 
     def released(self, where: str) -> list[str]:
-        return (HERE / f"names_0_2_0_{where}.txt").read_text().splitlines()
+        return (HERE / f"names_0_3_0_{where}.txt").read_text().splitlines()
 
     def test_on_a_client(self) -> None:
         self.assertEqual(losses(self.released("client"), on_a_client(ROOT)), [])

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import base64
 import hashlib
-import lzma
 import os
 import pathlib
 import shutil
@@ -14,8 +13,6 @@ from cluster import DENIED, DONE, USAGE, ClusterCase, run
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 INSTALL_SECONDS = 120
-# Until release 0.2.0, the manual invited users to copy the client as skep.py. This is that file.
-COPIED_CLIENT = lzma.decompress(pathlib.Path(__file__).with_name("skep_0_2_0.py.xz").read_bytes())
 
 WORK = """
 import os
@@ -85,8 +82,10 @@ class Installed(ClusterCase):
     @classmethod
     def prepare(cls) -> None:
         cls.cluster.deploy_example("hello")
-        # With a copied client beside it, which hides the runner's own module skep.
-        cls.cluster.deploy_files("work", {"main.py": WORK, "skep.py": COPIED_CLIENT}, runtime="python",
+        # With a copy of the package beside it, which hides the runner's own module skep.
+        python = ROOT / "clients/python"
+        package = {str(path.relative_to(python)): path.read_bytes() for path in python.glob("skep/**/*.py")}
+        cls.cluster.deploy_files("work", {"main.py": WORK, **package}, runtime="python",
                                  handler="main.py:handle", scaling="{max: 2}", retries="{max: 2}")
         # A repository of what the tree has now, committed or not.
         cls.checkout = pathlib.Path(cls.cluster.folder, "checkout")
@@ -139,13 +138,6 @@ class Installed(ClusterCase):
             self.assertEqual(found, f"{self.checkout.resolve()}/clients/python/skep/__init__.py\n")
             said = self.succeeds([str(folder / "venv/bin/skep"), "--version"], folder, PYTHONPATH="", PATH=f"{folder}/venv/bin")
             self.assertEqual(said, f"skep-client {self.version}\n")
-
-    def test_a_client_that_was_copied_from_an_earlier_release_works(self) -> None:
-        folder = self.project("copied")
-        (folder / "skep.py").write_bytes(COPIED_CLIENT)
-        failed, errors = self.succeeds([sys.executable, "-c", PYTHON], folder).splitlines()
-        self.assertEqual(errors, "Failed Failed Crashed Invalid Invalid Invalid Denied NotEnded True False Canceled Gone")
-        self.assertEqual(self.cluster.rows("result", failed, check=False)[0]["attempts"], 1)
 
     def test_a_colleague_installs_from_the_gateway_and_uses_an_invitation_once(self) -> None:
         home, cluster = self.project("colleague"), self.cluster

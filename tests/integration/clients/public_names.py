@@ -3,7 +3,7 @@
     PYTHONPATH=clients/python python3 public_names.py
 
 As the handler module of a Python runner, it lists what a function sees. compat_test.py compares
-both lists with those of release 0.2.0, which this program has printed from that release's files.
+both lists with those of release 0.3.0, which this program has printed from that release's files.
 """
 
 from __future__ import annotations
