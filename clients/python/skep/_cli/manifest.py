@@ -5,7 +5,7 @@ Python has no YAML parser, and the builder validates the file. So this module fo
 
 from __future__ import annotations
 
-import codecs
+import json
 import pathlib
 import posixpath
 import re
@@ -45,7 +45,7 @@ def _scalars(text: str) -> Iterator[tuple[list[str], str]]:
 
 def _read(directory: str) -> list[tuple[list[str], str]]:
     data = pathlib.Path(directory, "skep.yaml").read_bytes()
-    text = data.decode("utf-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig", "replace")
+    text = data.decode(json.detect_encoding(data), "replace")
     return list(_scalars(re.sub(r"\r\n?", "\n", text) + "\n"))
 
 

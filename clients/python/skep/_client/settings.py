@@ -48,20 +48,12 @@ def web_file() -> str:
     return os.path.join(config, "skep", "web.json")
 
 
-def _encoding_of(data: bytes) -> str:
-    """Editors and PowerShell write UTF-8 or UTF-16, with or without a byte order mark."""
-    if data[:2] == b"\xff\xfe" or data[1:2] == b"\0":
-        return "utf-16-le"
-    if data[:2] == b"\xfe\xff" or data[:1] == b"\0":
-        return "utf-16-be"
-    return "utf-8"
-
-
 def read_text(path: str) -> str:
+    """Editors and PowerShell write UTF-8 or UTF-16, with or without a byte order mark."""
     try:
         with open(path, "rb") as f:
             data = f.read()
-        return data.decode(_encoding_of(data)).removeprefix("\ufeff")
+        return data.decode(json.detect_encoding(data))
     except OSError as error:
         raise Invalid(f"{path}: {error.strerror}") from error
     except UnicodeError:

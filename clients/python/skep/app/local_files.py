@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import fnmatch
 import importlib.util
+import json
 import os
 import shutil
 import sys
@@ -67,7 +68,8 @@ class FilePatternMatcher:
 
     def _loaded(self) -> list[tuple[bool, list[str]]]:
         if self._unread_file is not None:
-            lines = Path(self._unread_file).read_text("utf-8-sig").splitlines()
+            data = Path(self._unread_file).read_bytes()
+            lines = data.decode(json.detect_encoding(data)).splitlines()
             self._rules = FilePatternMatcher(*lines)._rules
             self._unread_file = None
         return self._rules

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import shlex
@@ -71,7 +72,7 @@ _INCLUDES_MAX = 20
 def read(step: Step, path: str) -> str:
     try:
         data = Path(path).read_bytes()
-        return data.decode("utf-16" if data[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig")
+        return data.decode(json.detect_encoding(data))
     except OSError as error:
         raise skep.Invalid(f"{step.at}: {path}: {error.strerror}") from None
     except UnicodeError:
