@@ -31,8 +31,9 @@ static bool refuse(struct launch *l, int error, const char *why)
     return false;
 }
 
-/* Older clients send the values of --build-env as words, which all users of the node could
- * read. Those words become variables, under names that mean nothing to any other program. */
+/* The CLI sends the values of --build-env as words if one of them is not UTF-8. All users of the
+ * node could read those words, so they become variables, under names that mean nothing to any
+ * other program. */
 static bool command_make(const struct exec_words *given, struct arena *a, struct exec_message *out)
 {
     static const char option[] = "--build-env=";

@@ -211,7 +211,7 @@ class Authors(StepCase):
             self.assertNotIn(b"preload", box.run(["deploy", "--help"], env={"LD_PRELOAD": "/none"}).stderr)
         self.remote(self.project("plain", "{}"), "--build-env=PATH=/none")
 
-    def test_the_variables_of_an_older_client_leave_the_command_line(self):
+    def test_variables_that_come_as_words_leave_the_command_line(self):
         Api(**self.web).ok("POST", "/actions/builder.prepare", {"name": "skep.deploy"})
         secret, name = os.urandom(8).hex(), os.urandom(8).hex()
         archive = subprocess.run(["tar", "-c", "main.py", "skep.yaml"], cwd=self.project(f"f{name}", "{}"), capture_output=True, check=True).stdout
