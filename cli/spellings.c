@@ -10,7 +10,7 @@ static const struct {
     {"status", NULL, "cluster", "status"}, {"invocation", "cancel", "cancel", NULL},
     {"invocation", "logs", "logs", NULL},  {"invocation", "result", "result", NULL},
     {"function", "call", "call", NULL},    {"function", "deploy", "deploy", NULL},
-    {"function", "logs", "logs", NULL},    {"dead", "input", "invocation", "input"},
+    {"function", "logs", "logs", NULL},
 };
 
 /* Second words, for each noun that lacks them. */
@@ -23,12 +23,6 @@ static const struct pair verbs[] = {
 
 const struct verb_row *spelling_find(const char *noun, const char *verb, bool *has_verb)
 {
-    /* skep release ID, skep release - and skep release --function NAME delete outputs. */
-    if (strcmp(noun, "release") == 0 &&
-        (verb == NULL || strcmp(verb, "-") == 0 || strncmp(verb, "v-", strlen("v-")) == 0)) {
-        *has_verb = false;
-        return syntax_find("output", "delete");
-    }
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         *has_verb = names[i].verb != NULL;
         if (strcmp(names[i].noun, noun) == 0 &&

@@ -95,15 +95,7 @@ char syntax_letter(const struct verb_option *o)
 
 const char *syntax_other_name(const struct verb_option *o)
 {
-    static const struct pair by_field[] = {{.key = "in", .value = "namespace"},
-                                           {.key = "no-wait", .value = "at-once"},
-                                           {.key = "range", .value = "range"}};
-    for (size_t i = 0; i < sizeof by_field / sizeof by_field[0]; i++) {
-        if (strcmp(o->field != NULL ? o->field : o->name, by_field[i].key) == 0) {
-            return by_field[i].value;
-        }
-    }
-    return NULL;
+    return strcmp(o->field != NULL ? o->field : o->name, "in") == 0 ? "namespace" : NULL;
 }
 
 void syntax_label(const struct verb_option *o, char out[OPTION_LABEL_BYTES])

@@ -109,7 +109,7 @@ class Canaries(RoutesCase):
         self.assertEqual([(row["state"], row["revision"]) for row in cluster.rows("invocation", "attempts", invocation)],
                          [("failed", self.status("shop/cart")["revision"]), ("done", new)])
         self.assertIn(b"as planned", cluster.skep(*self.status("shop/cart")["error"].split("see skep ")[1].split()).stdout)
-        cluster.skep("release", invocation)
+        cluster.skep("output", "delete", invocation)
         cluster.skep("release", "abort", "shop/cart")
         self.fails(FAILED, "release", "abort", "shop/cart", says="has no open release")
         self.release("shop/cart", answers("last"), "--at-once", more=plan)

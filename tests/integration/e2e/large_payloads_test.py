@@ -222,7 +222,7 @@ class LargePayloads(ClusterCase):
         self.same(cluster.skep("result", invocation, "--wait").stdout, data)
         (row,) = cluster.rows("result", invocation)
         self.assertEqual((row["attempts"], row["output"], row["output_bytes"]), (1, None, len(data)))
-        cluster.skep("release", invocation)
+        cluster.skep("output", "delete", invocation)
         wait_for(lambda: not glob.glob(f"{cluster.data}/*/data/payloads/new.*") and all(
             os.path.basename(path) in map(os.path.basename, before) for path in self.stored()), "all parts are deleted", 60)
 

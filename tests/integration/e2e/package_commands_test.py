@@ -169,7 +169,7 @@ class BothPrograms(PackageCase):
 
     def test_old_spellings_and_the_places_of_options_are_the_same(self):
         for line in ("function ls", "alerts", "function describe greet", "-o json function --namespace default list", "function list -ojson --sort=-name",
-                     f"release {self.later}", "role put x", "function rm greet", "ps a b", "ps --sort nothing", "ps shop/a --in other", "ps -o yaml",
+                     f"output rm {self.later}", "role put x", "function rm greet", "ps a b", "ps --sort nothing", "ps shop/a --in other", "ps -o yaml",
                      "function list --in nowhere", "function lst", "ps --wach", "ps --sort", "spawn greet --priority 10", "spawn greet --at 2027-01-31T08:30",
                      "spawn greet --at @3600", "call greet --stream -o json", "cancel", "result v-0", "volume delete a /"):
             self.assert_same(line)

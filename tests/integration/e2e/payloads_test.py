@@ -197,7 +197,7 @@ class Namespaces(ClusterCase):
         self.assertEqual(len(cluster.skep("spawn", function, "--data", "large", "--wait").stdout), 1000000)
         wait_for(lambda: any(r["tenant"] == "schedules" and r["state"] == "done" for r in cluster.rows("invocation", "list", function)),
                  "the schedule has run")
-        cluster.skep("release", "--function", function, "--yes")
+        cluster.skep("output", "delete", "--function", function, "--yes")
 
     def test_one_namespace_reaches_each_bound_and_another_goes_on(self):
         cluster = self.cluster
@@ -234,7 +234,7 @@ class FullStore(ClusterCase):
             self.cluster.skep("result", invocation, "--wait")
         refused = spawn("six")
         wait_for(lambda: b"cannot be stored" in self.cluster.skep("why", refused).stdout, "the output is refused")
-        self.cluster.skep("release", stored[0])
+        self.cluster.skep("output", "delete", stored[0])
         self.assertEqual(json.loads(self.cluster.skep("result", refused, "--wait").stdout), "six" * 1000000)
         self.assertEqual(self.cluster.metric("skep_durable_attempts_total", "s1"), 3)
 

@@ -79,7 +79,7 @@ class Sandboxes(ClusterCase):
         token = self.cluster.skep("token", "create", "reader", "--role", "payload-reader", "--in", "default").stdout.decode().strip()
         asks = f"from skep.app import cluster; print(cluster.request('GET', '/invocations/{long.id}/sandbox')['output_bytes'])"
         self.assertEqual(self.elsewhere(asks, SKEP_TOKEN=token), "0")
-        self.cluster.skep("release", long.id)
+        self.cluster.skep("output", "delete", long.id)
         with mock.patch("skep._client.sandbox.explain") as explain:
             released = skep.Sandbox.from_id(long.id)
             self.assertEqual((released.stdout.read(), released.returncode), ("", 0))

@@ -50,7 +50,7 @@ class AllFull(ClusterCase):
             wait_for(lambda: cluster.skep("image", "gc") and "cannot write the audit log" in cluster.log("s2"), "an audit file does not fit", pause=0.3)
             self.assertIn(b"handled", cluster.skep("logs", "echo").stdout)
             for command in ("why echo", "token revoke ci --in shop", "ca revoke user/bob --yes", "secret delete shop/db --yes", "namespace delete shop --yes",
-                            "cancel --function echo", "release --function echo --yes", "function delete echo --yes", "image gc"):
+                            "cancel --function echo", "output delete --function echo --yes", "function delete echo --yes", "image gc"):
                 cluster.skep(*command.split())
             self.assertIn(b"function.delete", cluster.skep("audit", "list").stdout)
             cluster.kill("s3")
@@ -115,5 +115,5 @@ class LargeOutputs(ClusterCase):
         waiting = {cluster.skep("spawn", "noise", "--data", n).stdout.decode().split()[0] for n in "12"}
         while waiting:
             done = wait_for(lambda: [i for i in waiting if len(cluster.skep("result", i, check=False).stdout) == 40 * MIB], "an output", pause=0.3)
-            cluster.skep("release", done[0])
+            cluster.skep("output", "delete", done[0])
             waiting.remove(done[0])

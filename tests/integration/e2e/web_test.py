@@ -320,7 +320,7 @@ class WebTest(WebCase):
         self.refused(400, "INVALID", "grep: give one line", "GET", "/functions/hello/logs?grep=a%0Ab")
         for subject in ("function=team/twice", "namespace=team", "node=n1"):
             wait_for(lambda: any(s.get("memory_used_bytes", 0) > 1 << 20 for s in api.ok("GET", f"/recent?{subject}&range_ms=3600000")["items"]), subject)
-        steps = self.cluster.rows("stats", "team/twice", "--range", "24h")
+        steps = self.cluster.rows("stats", "team/twice", "--since", "24h")
         self.assertEqual((len(steps), sum(s.get("failures", 0) for s in steps), list(steps[0])), (72, 2, ["time_ms", "span_ms", "seen_ms"]))
         self.cluster.skep("dead", "purge", dead, "--yes")
         self.cluster.skep("function", "delete", "team/twice", "--yes")
@@ -467,7 +467,7 @@ class WebTest(WebCase):
         self.assertEqual([(e["invocation"], e["code"]) for e in errors], [(late, "CONFLICT")])
         self.assertEqual(self.api.ok("GET", f"/invocations/{ids[0]}/result")["state"], "done")
         self.refused(409, "CONFLICT", "finished", "DELETE", f"/invocations/{ids[0]}")
-        self.cluster.skep("release", ids[0])
+        self.cluster.skep("output", "delete", ids[0])
         self.refused(404, "NOT_FOUND", "released", "GET", f"/invocations/{ids[0]}/result")
         answer = self.api.ok("POST", "/outcomes", {"ids": [late, NO_ID], "wait_ms": 30000})
         self.assertEqual((answer["pending"], [(e["invocation"], e["code"]) for e in answer["errors"]]), ([late], [(NO_ID, "NOT_FOUND")]))

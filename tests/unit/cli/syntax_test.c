@@ -259,8 +259,6 @@ static void old_and_usual_names_send_the_same_request(void **state)
         {"skep role put r --may x", "skep role create r --may x", "role.put"},
         {"skep alert take a", "skep alert ack a", "alert.take"},
         {"skep alerts", "skep alert list", "alerts"},
-        {"skep release v-01MAMNY8", "skep output delete v-01MAMNY8", "invocation.release"},
-        {"skep release --function f --yes", "skep release -", "invocation.release"},
         {"skep invocation cancel v-01MAMNY8", "skep cancel v-01MAMNY8", "invocation.cancel"},
         {"skep function remove f", "skep function rm f", "function.delete"},
         {"skep domain delete a.b", "skep domain remove a.b", "domain.remove"},
@@ -312,10 +310,10 @@ static void old_and_usual_options_set_the_same_fields(void **state)
     assert_true(p.cli.options.follow != 0 && p.cli.options.lines == 20);
     assert_string_equal(p.cli.args[0], "greet");
     parse_close(&p);
-    assert_int_equal(parse_line(&p, "skep --range 2h stats"), CLI_DONE);
+    assert_int_equal(parse_line(&p, "skep --since 2h stats"), CLI_DONE);
     assert_string_equal(p.cli.options.range, "2h");
     parse_close(&p);
-    assert_int_equal(parse_line(&p, "skep function restart f --at-once"), CLI_DONE);
+    assert_int_equal(parse_line(&p, "skep function restart f --no-wait"), CLI_DONE);
     assert_int_equal(p.cli.options.no_wait, 1);
     parse_close(&p);
     assert_int_equal(parse_line(&p, "skep deploy . --at-once"), CLI_DONE);

@@ -58,7 +58,7 @@ COMMANDS = (
         Option("lease", arg="NAME", help="Delete the functions 60 s after the last skep lease renew NAME"),
         Option("lease-detached", help="With --lease: unfinished work also renews the lease"),
         Option("no-trial", help="Start no instance only to see whether the revision starts"),
-        Option("no-wait", help="Return after the commit, without waiting for instances", other_name="at-once"),
+        Option("no-wait", help="Return after the commit, without waiting for instances"),
         Option("at-once", help="Like --no-trial with --no-wait; also ignore the key release"), COMMON["context"], COMMON["output"],)),
     Command("call", args="NAME [-]", summary="Call a function and print its result", example="greet --data '\"Ada\"'", details="With -, the payload is read from stdin. What a handler yields is printed at once.", section="Everyday commands", has_code=True, is_qualified=True, options=(
         Option("data", arg="TEXT", help="The payload", letter="d"),
@@ -117,9 +117,9 @@ COMMANDS = (
         Option("revision", arg="DIGEST", help="Revision or its first digits (default: what served before)", send="or_empty"),
         Option("application", help="Undo the last deploy of its manifest, in all functions", send="if_given", flag_value="true"),
         Option("yes", help="Accepted for scripts; a rollback never asks", letter="y"),
-        Option("no-wait", help="Return after the commit, without waiting for instances", other_name="at-once"), COMMON["context"], COMMON["output"], COMMON["in"],)),
+        Option("no-wait", help="Return after the commit, without waiting for instances"), COMMON["context"], COMMON["output"], COMMON["in"],)),
     Command("function restart", args="NAME", summary="Replace a function's instances without a deploy", example="greet", details="Old instances serve until new ones are ready, and complete their invocations. Memory snapshots are taken again. Waits until only new instances get invocations.", section="Functions", has_code=True, is_qualified=True, action="function.restart", done="restarting", options=(
-        Option("no-wait", help="Return after the commit, without waiting for instances", other_name="at-once"), COMMON["context"], COMMON["output"], COMMON["in"],)),
+        Option("no-wait", help="Return after the commit, without waiting for instances"), COMMON["context"], COMMON["output"], COMMON["in"],)),
     Command("function scale", args="NAME", summary="Change scaling bounds without a deploy", example="greet --min 10 --for 2h", details="Each value overrides the manifest's, also after deploys and rollbacks, until it ends or you reset it. Other overrides stay. skep function show lists them.", section="Functions", is_qualified=True, action="function.scale", done="scaled", options=(
         Option("min", arg="N", help="Minimum number of instances", send="or_empty"),
         Option("max", arg="N", help="Maximum number of instances", send="or_empty"),
@@ -131,7 +131,7 @@ COMMANDS = (
     Command("release promote", args="NAME", summary="Make the canary revision the current one", example="greet", details="Promotes all functions of the release, and waits until the revision serves all calls.", section="Functions", has_code=True, is_qualified=True, action="release.promote", done="promoted", options=(
         Option("step", help="Go only to the next step", send="if_given", flag_value="true"),
         Option("revision", arg="DIGEST", help="Fail unless this is the canary revision", send="if_given"),
-        Option("no-wait", help="Return after the commit, without waiting for instances", other_name="at-once"), COMMON["context"], COMMON["output"], COMMON["in"],)),
+        Option("no-wait", help="Return after the commit, without waiting for instances"), COMMON["context"], COMMON["output"], COMMON["in"],)),
     Command("release abort", args="NAME", summary="End a canary release and keep the old revision", example="greet", details="Ends the release for all its functions.", section="Functions", is_qualified=True, action="release.abort", done="aborted", options=(
         Option("revision", arg="DIGEST", help="Fail unless this is the canary revision", send="if_given"), COMMON["context"], COMMON["output"], COMMON["in"],)),
     Command("secret set", args="NAME", summary="Store a new version of a secret", example="db --file password.txt", section="Functions", has_code=True, is_qualified=True, options=(
@@ -232,7 +232,7 @@ COMMANDS = (
         Option("port", arg="N", help="Port on 127.0.0.1 (default: a free port)", bounds=(0, 65535)),
         Option("no-browser", help="Only print the URL"), COMMON["context"],)),
     Command("stats", args="[NAME]", summary="Show calls, CPU, memory and GPU use over time", example="greet --since 24h", details="NAME selects a function. A step that no leader saw is empty.", section="Monitoring", has_code=True, is_qualified=True, query="recent", columns=("time=time_ms", "calls", "failures", "p50=p50_us", "p99=p99_us", "instances", "cpu=cpu_used_millis", "cpu_reserved=cpu_reserved_millis", "memory=memory_used_bytes", "memory_reserved=memory_reserved_bytes", "?gpu=gpu_busy_millis", "?gpu_reserved=gpu_reserved_millis", "?gpu_memory=gpu_memory_used_bytes",), none="no steps", options=(
-        Option("since", arg="TIME", help="How far back, from 1m to 168h (default 15m)", other_name="range"),
+        Option("since", arg="TIME", help="How far back, from 1m to 168h (default 15m)"),
         Option("node", arg="NAME", help="Only this node"), COMMON["context"], COMMON["output"], COMMON["watch"], COMMON["sort"], COMMON["in"],)),
     Command("usage", summary="Show a month's GPU, CPU and memory hours", example="--by function -o csv", details="Shows what instances reserved and what they used, for the current month and the 13 months before it. Memory is in GiB hours. Months are in UTC. Pools have machine hours.", section="Monitoring", has_code=True, is_qualified=True, query="usage", columns=("month", "?namespace", "?function", "calls", "?gpu_hours=gpu_reserved_ms", "?gpu_used=gpu_used_ms", "cpu_hours=cpu_reserved_ms", "cpu_used=cpu_used_ms", "gib_hours=memory_reserved_mib_seconds", "gib_used=memory_used_mib_seconds", "?deleted",), none="no usage in that month", options=(
         Option("month", arg="YYYY-MM", help="This month instead of the current month, or all"),
@@ -749,7 +749,6 @@ SPELLINGS = {
     "function call": "call",
     "function deploy": "deploy",
     "function logs": "logs",
-    "dead input": "invocation input",
     "app ls": "app list",
     "app get": "app show",
     "app describe": "app show",

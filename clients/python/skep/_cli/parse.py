@@ -101,9 +101,6 @@ def _find_command(names: list[str]) -> tuple[Command, int]:
             return commands.ALL[name], length
 
     noun, verb = names[0], "".join(names[1:])
-    if noun == "release" and (verb in ("", "-") or verb.startswith("v-")):
-        return commands.ALL["output delete"], 1
-
     group = commands.of_noun(noun)
     if not group:
         nouns = {command.noun for command in commands.ALL.values()}
