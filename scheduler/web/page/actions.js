@@ -119,7 +119,7 @@ export const restart = (f) => action("Restart", f.name, deployer(f.name), {
   title: `Restart ${f.name}?`,
   facts: [["Function", f.name], ["Instances", format.count(f.instances)]],
   effect: "All instances are replaced by new ones of the same revision. Each serves until its replacement is ready, and finishes its work.",
-  send: () => api.sinceVersion10(send)("function.restart", f.name, {}, `Restarting ${f.name}.`),
+  send: () => send("function.restart", f.name, {}, `Restarting ${f.name}.`),
 });
 
 export function scale(f) {

@@ -61,17 +61,6 @@ export async function getRows(path) {
   return { items, more: pages > PAGES_MAX };
 }
 
-// Wraps a request that cluster version 10 added. An older leader refuses it with 400, like a bad parameter. The query
-// "permissions" is as new and has no parameter, so its status tells the two apart.
-export const sinceVersion10 = (send) => async (...given) => {
-  try {
-    return await send(...given);
-  } catch (error) {
-    const old = error.status === 400 && await get("api/v1/queries/permissions").then(() => false, ({ status }) => status === 400);
-    throw old ? new Problem(501, "the leader is too old for this; finish the cluster's upgrade", "UNSUPPORTED") : error;
-  }
-};
-
 // At most the first bytes of a response of any size.
 export async function getStart(path, bytes) {
   const reader = (await request(path, inTime())).body.getReader();

@@ -1,7 +1,6 @@
 // Applications: the list of all, and the page of one with its functions, URLs, revisions and log.
 
 import * as actions from "./actions.js";
-import * as api from "./api.js";
 import { buttons } from "./buttons.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
@@ -22,17 +21,8 @@ const FILTERS = [
 
 // ---- The list ----
 
-// The request has no parameter that could be wrong, so 400 means an older leader.
-async function loadAll(address) {
-  try {
-    return await api.getAll(address);
-  } catch (error) {
-    throw error.status === 400 ? new api.Problem(501, "the leader is too old for this", "UNSUPPORTED") : error;
-  }
-}
-
 export const applicationsAnswer = () => live.asked(route.api("applications"),
-  { all: "skep app list", load: loadAll, everyMs: live.topic("functions").rows?.length > 1000 ? 30000 : 3000 });
+  { all: "skep app list", everyMs: live.topic("functions").rows?.length > 1000 ? 30000 : 3000 });
 
 // The applications of the chosen namespace with the calls of their functions, the worst first.
 export function applications(answer, functions) {

@@ -1,6 +1,5 @@
 // Failed calls and failed attempts of durable invocations, grouped by error, newest first. Each leads to its log.
 
-import * as api from "./api.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
 import * as live from "./live.js";
@@ -37,7 +36,7 @@ function times({ key, group }) {
 
 // of: {function} or {namespace}.
 export function failuresCard(of) {
-  const answer = live.asked(route.api("failures", "", { ...of, limit: parts.ROWS }), { load: api.sinceVersion10(api.get) });
+  const answer = live.asked(route.api("failures", "", { ...of, limit: parts.ROWS }));
   const rows = answer.data?.items;
   return h("div.card", { key: "failures" },
     !rows && parts.missing(answer, "function.read"),

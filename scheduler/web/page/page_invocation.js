@@ -28,7 +28,7 @@ const trace = (id) => id && h("span.mono", id);
 const when = (ms) => ms > 0 && format.date(ms);
 
 function attemptsCard(v) {
-  const answer = live.asked(path(v.invocation, "attempts"), { load: api.sinceVersion10(api.get) });
+  const answer = live.asked(path(v.invocation, "attempts"));
   const rows = answer.data?.items;
   const took = (a) => (a.started_ms > 0 ? format.duration(1000 * Math.max(0, (a.ended_ms || Date.now()) - a.started_ms)) : format.NOTHING);
   const number = (a) => h("a.inline", { href: route.filtered({ attempt: a.attempt }), title: "Show its log" }, `Attempt ${a.attempt}`);

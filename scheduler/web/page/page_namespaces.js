@@ -22,18 +22,16 @@ function bars(n) {
   return [
     bar("Share", meter([n.share_percent / n.fair_share_percent, "info"]), `${n.share_percent} %`, `${n.fair_share_percent} %`),
     h("small", "Requested"),
-    quotaBar("CPU", n.cpu_requested_millis ?? n.cpu_reserved_millis, n.cpu_quota_millis, thousandths),
+    quotaBar("CPU", n.cpu_requested_millis, n.cpu_quota_millis, thousandths),
     quotaBar("Memory", n.memory_reserved_bytes, n.memory_quota_bytes, format.bytes),
     (n.gpu_reserved_millis > 0 || n.gpu_quota_millis !== undefined) && quotaBar("GPUs", n.gpu_reserved_millis, n.gpu_quota_millis, thousandths),
   ];
 }
 
-// An older leader reports no weights, shares or quotas.
 function namespaceCard(n) {
-  const known = n.weight !== undefined;
   return h("li.card", { key: n.namespace, "aria-label": n.namespace },
-    h("div.card-head", h("h2", h("a", { href: route.to("", "", { ns: n.namespace }) }, n.namespace)), known && h("small", `weight ${format.count(n.weight)}`)),
-    known && bars(n),
+    h("div.card-head", h("h2", h("a", { href: route.to("", "", { ns: n.namespace }) }, n.namespace)), h("small", `weight ${format.count(n.weight)}`)),
+    bars(n),
     n.opened && h("p.quiet", `Opened ${format.age(n.opened_ms)} ago: ${n.opened}`),
     h("small", [format.plural(n.functions, "function"), n.private && "private", n.gvisor && "requires gVisor",
       n.nodes && `reserved nodes: ${n.nodes}`, n.confined && "confined"].filter(Boolean).join(", ")));

@@ -1,7 +1,6 @@
 // Nodes: their room, their GPUs, why they are drained, and their isolation checks.
 
 import * as actions from "./actions.js";
-import * as api from "./api.js";
 import { buttons } from "./buttons.js";
 import { meter } from "./charts.js";
 import { whyCard } from "./decisions.js";
@@ -86,22 +85,12 @@ function gpusCard(gpus) {
   ], gpus, (g) => g.uuid));
 }
 
-// A leader before cluster version 10 lists only those of all nodes.
-async function loadInstances(address) {
-  try {
-    return await api.getRows(address);
-  } catch (error) {
-    if (error.status !== 501) throw error;
-    return api.getRows(route.api("queries", "instances"));
-  }
-}
-
 export function oneNode({ name, needs }) {
   const answer = live.asked(route.api("nodes", name));
   const n = answer.data;
   if (!n) return [parts.heading(name, { back: "Nodes" }), parts.missing(answer, "cluster.read")];
   const gpus = (n.gpu_count > 0 && live.asked(route.api("gpus", "", { node: n.name })).data?.items) || [];
-  const instances = live.asked(route.api("queries", "instances", { node: n.name }), { ...SLOWLY, all: "skep ps", load: loadInstances });
+  const instances = live.queried("instances", { node: n.name }, { ...SLOWLY, all: "skep ps" });
   const recent = series.recent({ node: n.name });
   const whose = { title: "Function", cell: (i) => parts.functionLink(i.function) };
   return [
@@ -126,7 +115,7 @@ export function oneNode({ name, needs }) {
           ["Pool", n.pool && parts.poolLink(n.pool)],
           ["Build", n.build],
           ["Reserved for", n.reserved_for],
-          ["Labels", n.label_sources ?? n.labels],
+          ["Labels", n.label_sources],
           ["Isolation layers", n.walls],
           ["Checks", isolationText(rounds().get(n.name))],
           ["gVisor", n.gvisor],

@@ -1,7 +1,6 @@
 // Releases: the canary releases with the figures of both revisions, and who changed which function.
 
 import * as actions from "./actions.js";
-import * as api from "./api.js";
 import { buttons } from "./buttons.js";
 import { meter } from "./charts.js";
 import { h } from "./dom.js";
@@ -55,7 +54,7 @@ export function releaseCard(r) {
 
 // of: {function} or {namespace}.
 export function changesCard(of) {
-  const answer = live.asked(route.api("changes", "", { ...of, limit: CHANGES_SHOWN }), { load: api.sinceVersion10(api.get) });
+  const answer = live.asked(route.api("changes", "", { ...of, limit: CHANGES_SHOWN }));
   const [rows, hidden] = answer.data && !of.function ? parts.withoutInternal(answer.data.items) : [answer.data?.items];
   return parts.card("Latest changes", null,
     !rows && parts.missing(answer, "function.read"),
@@ -82,7 +81,7 @@ function endedCard(ended) {
 }
 
 export function releaseList() {
-  const answer = live.queried("releases", {}, { all: LIST_ALL, load: api.sinceVersion10(api.getRows) });
+  const answer = live.queried("releases", {}, { all: LIST_ALL });
   const all = answer.data?.items.filter((r) => route.shows(r.function) && parts.matches(r.function));
   const [open, rest] = parts.first(all?.filter((r) => r.open).sort((a, b) => b.began_ms - a.began_ms) ?? [], LIST_ALL, OPEN_SHOWN);
   return [

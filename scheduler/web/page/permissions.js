@@ -11,7 +11,7 @@ export const user = () => whoami().data?.items[0]?.user;
 const answer = () => live.queried("permissions", {}, { all: "skep whoami", everyMs: ASK_MS });
 const scopesOf = new WeakMap();
 
-// From a scope to its permissions; undefined while they are unknown, as with an older leader.
+// From a scope to its permissions; undefined while they are unknown.
 function scopes() {
   const { data } = answer();
   if (data && !scopesOf.has(data)) scopesOf.set(data, new Map(data.items.map((row) => [row.scope, row.may.split(",")])));

@@ -1,7 +1,6 @@
 // The steps of /api/v1/recent over the chosen time range: their tiles and charts. A step of which the
 // leader knows nothing is a gap.
 
-import * as api from "./api.js";
 import { chart } from "./charts.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
@@ -20,21 +19,10 @@ export function range() {
 
 export const rangeChips = () => parts.chips("range", RANGES.map(([value, text]) => [value, text]));
 
-// A leader before cluster version 10 has only the last 15 minutes, without gaps.
-async function load(of, address) {
-  try {
-    return await api.get(address);
-  } catch (error) {
-    if (error.status !== 501 || range().chosen) throw error;
-    const { items } = await api.get(route.api("recent", "", of));
-    return { items: items.map((step) => ({ ...step, seen_ms: step.span_ms })) };
-  }
-}
-
 // of: {function}, {node} or {namespace}.
 export function recent(of = { namespace: route.namespace() }) {
   const address = route.api("recent", "", { ...of, range_ms: range().ms });
-  return live.asked(address, { everyMs: range().chosen ? 15000 : 3000, load: () => load(of, address) });
+  return live.asked(address, { everyMs: range().chosen ? 15000 : 3000 });
 }
 
 const isKnown = (step) => step.seen_ms > 0;
@@ -69,7 +57,7 @@ export function callsTile(steps) {
   return ["Calls", format.count(calls), `in ${range().text}`, failures > 0 ? failed : calls > 0 && "none failed"];
 }
 
-// The last step has the percentiles of the whole range, unless the leader is older than cluster version 21.
+// The last step has the percentiles of the whole range.
 export function durationTile(steps) {
   const { range_p50_us: median, range_p99_us: p99 } = steps.at(-1) ?? {};
   if (!median) return ["Duration", format.NOTHING, "", median === 0 && `no finished calls in ${range().text}`];

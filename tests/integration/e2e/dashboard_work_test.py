@@ -669,19 +669,15 @@ class DashboardWork(DashboardCase):
             self.cluster.skep(*b.text(f"{where} .command code").split()[1:], "--help")
         self.assertEqual(b.text(".warning"), "")
 
-    def test_views_that_an_old_leader_lacks_ask_to_finish_the_upgrade(self) -> None:
-        b, done = self.browser, self.spawned("shop/task", "1", "done")
+    def test_a_view_shows_a_bad_parameter_or_asks_to_finish_the_upgrade(self) -> None:
+        b = self.browser
         self.go("#/failures?function=%21")
-        b.shows("main .problem", "function")  # A bad parameter has the same status.
-        self.stub("""(path, real) => /\\/(permissions|failures|releases|changes|attempts|function.restart)\\b/.test(path)
-            ? Response.json({code: "INVALID", detail: "any words"}, {status: 400}) : real()""")
-        for address in ("#/releases", "#/failures", f"#/invocations/{done}", "#/functions/shop/task?tab=deploys"):
-            self.go(address)
-            b.shows("main", "once the cluster's upgrade is finished")
-            self.assertNotIn("any words", b.text("main"))
-        self.ask("Restart")
-        b.click("dialog .primary")
-        b.shows("dialog [role=alert]", "finish the cluster's upgrade")
+        b.shows("main .problem", "function")
+        self.stub("""(path, real) => /\\/(releases|changes)\\b/.test(path)
+            ? Response.json({code: "UNSUPPORTED", detail: "any words"}, {status: 501}) : real()""")
+        self.go("#/releases")
+        b.shows("main", "once the cluster's upgrade is finished")
+        self.assertNotIn("any words", b.text("main"))
 
     def test_one_function_does_not_fill_the_latest_decisions(self) -> None:
         self.deploy("lab/noisy", 1)
