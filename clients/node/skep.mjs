@@ -1342,8 +1342,8 @@ async function outcomeOf(link, id, lane, { until = Infinity, grace = GRACE_MS, s
   try {
     return (await link.send({ ...request, until, grace, signal, NotFound: Gone })).fields;
   } catch (error) {
-    // Older schedulers answer NOT_FOUND when the token ends during a wait. A wait that got no turn may have missed the outcome.
-    if (lane === "wait" && (error instanceof Gone || (error instanceof Timeout && error[UNSENT]))) return outcomeOf(link, id, "poll", { until, signal });
+    // A wait that got no turn may have missed the outcome.
+    if (lane === "wait" && error instanceof Timeout && error[UNSENT]) return outcomeOf(link, id, "poll", { until, signal });
     throw noted(error, { invocation: id });
   }
 }
@@ -1410,8 +1410,7 @@ async function sendSpawn(link, path, request, payload) {
       // The upload also expires.
       await link.send({ method: "DELETE", path: `${path}/parts`, lane: "cancel", parameters: { upload }, repeatable: false }).catch(() => {});
     }
-    const isOld = error instanceof Invalid && error.message.startsWith("no such path");
-    throw isOld && number > 0 ? new Invalid("a payload over 4 MiB needs cluster version 9: upgrade the cluster") : error;
+    throw error;
   }
 }
 
@@ -1606,8 +1605,8 @@ class SkepFunction {
 
   async *stream(payload, options = {}) {
     const answer = await this.#call(payload, options, true);
-    if (answer.response) yield* new Items(answer, this.#link.url, options.signal).values(this.#output);
-    else if (answer.body.length > 0) yield decode(answer.body, this.#output, answer.headers["skep-invocation"]); // An older skep-web sends the whole output.
+    if (!answer.response) throw errorOf(Unknown, { message: `${this.#link.url}: the answer is not a stream`, invocation: answer.headers["skep-invocation"] });
+    yield* new Items(answer, this.#link.url, options.signal).values(this.#output);
   }
 
   async spawn(payload, { key, signal, trace, ...options } = {}) {
@@ -1744,10 +1743,7 @@ async function holdOpen(link, path, handler, { timeout, key, wait = "10m", prior
     else if (value !== undefined) throw new Invalid(`${name}: not a string`);
   }
   const request = { method: "POST", path: `${path}/sandboxes`, lane: "spawn", parameters, key: keyOf(key), needs: ["invocation"], signal };
-  const { fields } = await link.send({ ...request, until: Math.max(until, now() + GRACE_MS) }).catch((error) => {
-    const isOld = error instanceof Invalid && error.message.startsWith("no such path");
-    throw isOld ? new Invalid("sandboxes need cluster version 18, and cannot be created through the socket of a function") : error;
-  });
+  const { fields } = await link.send({ ...request, until: Math.max(until, now() + GRACE_MS) });
   const id = pathPart("invocation id", fields.invocation), existing = key !== undefined && Boolean(fields.existing);
   const instance = await holdAwait(link, id, until, signal).catch(async (error) => {
     if (key === undefined) await holdClose(link, id).catch(() => {}); // Otherwise others may wait for it.
@@ -2390,24 +2386,11 @@ class Outputs {
         end(outcome.invocation, error);
       }
     }
-    if (fields.errors.length > 0 && (waits === 0 || (await this.#isRefused(fields.errors[0].invocation)))) {
-      for (const item of fields.errors) end(item.invocation, refusal(item, Gone));
-    }
+    for (const item of fields.errors) end(item.invocation, refusal(item, Gone));
     // To the back: the others have their turn.
     for (const [id, index] of asked) if (this.#pending.delete(id)) this.#pending.set(id, index);
     this.#noteBlocked(fields.blocked, fields.items.length + fields.errors.length > 0);
     noteStall(this.#of.name, fields);
-  }
-
-  // Confirms the error of a wait: older schedulers answer NOT_FOUND when the token ends meanwhile.
-  async #isRefused(id) {
-    try {
-      await outcomeOf(this.#of.link, id, "poll", { signal: this.#plan.signal });
-      return false;
-    } catch (error) {
-      if (!(error instanceof SkepError) || error[STATUS] === 401 || passes(error)) throw error;
-      return true;
-    }
   }
 
   // why: the reason why outputs cannot be stored.

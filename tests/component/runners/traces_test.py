@@ -11,7 +11,7 @@ from web_agent import APPS, FAILED, FIRST, HEADER, HERE, MORE, OK, PACKET, RESUL
 
 FUNCTIONS = f"{HERE}/functions"
 PYTHON = [sys.executable, "-I", "-B", f"{HERE}/../../../agent/runners/python/skep_runner.py", FUNCTIONS]
-INVOKE_TRACED, NAMED, ASK, ANSWER, TRACED, INVALID = 0x42, 4, 9, 10, 8, 1
+INVOKE_TRACED, NAMED, ASK, ANSWER, TRACED = 0x42, 4, 9, 10, 8
 ONE, TWO = (f"00-{digit * 32}-{digit * 16}-01" for digit in "12")
 LONGEST = f"a={'x' * 254},b={'y' * 253}"
 
@@ -93,16 +93,6 @@ class Python(WebCase):
                 self.assertEqual(asked(frame), (wanted, b"1"), (by, how))
                 answer(runner, frame, FAILED)
                 self.assertEqual(runner.frame().type, RESULT)
-
-    def test_an_agent_that_refuses_the_context_gets_the_request_without(self):
-        runner = self.python("asks")
-        for status in (OK, INVALID):
-            ident = traced(runner, ONE, b'{"by": "call"}')
-            answer(runner, runner.frame(), INVALID)
-            again = runner.frame()
-            self.assertEqual(asked(again), ("", b"1"))
-            answer(runner, again, status, b"7")
-            self.assertEqual(runner.rest(ident).status, OK if status == OK else FAILED)
 
 
 class Others(WebCase):

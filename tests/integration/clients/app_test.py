@@ -33,7 +33,7 @@ class Case(unittest.TestCase):
         stack = contextlib.ExitStack()
         self.addCleanup(stack.close)
         self.folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory())).resolve()
-        self.offers = {"writable_root": True, "gvisor": False, "python": "3.11", "gateway": "", "read_only_steps": True}
+        self.offers = {"writable_root": True, "gvisor": False, "python": "3.11", "gateway": "", "architecture": "x86-64"}
         for patch in (mock.patch.object(cluster, "offers", mock.Mock(return_value=self.offers)), mock.patch.object(place, "_noted", set()),
                       mock.patch.dict(os.environ, SKEP_NAMESPACE="lab", XDG_CACHE_HOME=str(self.folder / "cache"), SKEP_PROGRAM=""),
                       mock.patch.object(sys, "path", [str(self.folder), *sys.path]), mock.patch.object(sys, "dont_write_bytecode", True)):
@@ -112,7 +112,7 @@ class Images(Case):
 
     def test_a_platform_must_be_the_clusters(self):
         self.write({"Dockerfile": "FROM a\n"})
-        for self.offers["architecture"], own, other in (None, "amd64", "arm64"), ("x86-64", "amd64", "arm64"), ("arm64", "arm64", "amd64"):
+        for self.offers["architecture"], own, other in ("x86-64", "amd64", "arm64"), ("arm64", "arm64", "amd64"):
             for base in 'from_registry("a", ', 'from_dockerfile("Dockerfile", ', "debian_slim(", "micromamba(":
                 self.assertIn("image", self.keys(f'image=Image.{base}platform="linux/{own}")'))
                 with self.assertRaisesRegex(skep.Invalid, f"program.py:2: .*platform='linux/{other}' on a linux/{own} cluster"):
@@ -122,12 +122,6 @@ class Images(Case):
         volumes = '{"/in": skep.Volume.from_name("data").read_only(), "/out": skep.Volume.from_name("data")}'
         keys = self.keys(f'image=Image.debian_slim("3.11").run_commands("true", volumes={volumes})')
         self.assertEqual(keys["build"]["steps"][-1]["volumes"], {"/in": {"shared": "data", "write": "no"}, "/out": "data"})
-
-    def test_an_older_cluster_gets_a_steps_volume_as_before_with_a_warning(self):
-        del self.offers["read_only_steps"]
-        keys = self.keys('image=Image.debian_slim("3.11").run_commands("true", volumes={"/in": skep.Volume.from_name("data").read_only()})')
-        self.assertEqual(keys["build"]["steps"][-1]["volumes"], {"/in": "data"})
-        self.assertIn("can write to the read-only volume data", self.notes.getvalue())
 
     def test_the_values_of_a_secret_are_neither_in_the_manifest_nor_in_the_code(self):
         value = os.environ["KEY"] = os.urandom(8).hex()
@@ -307,12 +301,6 @@ class ImagePlans(Case):
             self.assertIn(f"because this line has the option {flag}", self.explained())
         keys = self.image('.pip_install("--only-binary", ":all:", "six")')
         self.assertEqual((self.stage / keys["packages"]["python"]).read_text(), "--only-binary :all:\nsix\n")
-
-    def test_an_older_cluster_gets_steps_without_locks(self):
-        del self.offers["read_only_steps"]
-        keys = self.image('.apt_install("jq").pip_install("six")')
-        self.assertEqual((keys.get("packages"), self.steps_with(keys, '"lock"')), (None, []))
-        self.assertRaisesRegex(skep.Invalid, "not finalized", self.plan.require_locks)
 
     def test_a_function_that_runs_pip_and_a_sandbox_can_replace_packages(self):
         for body, has_layers in (('os.system("pip install six==1")', False), ('run([python, "-m", "pip", "install", name])', False), ("run(UPGRADE)", False),
@@ -649,7 +637,18 @@ class Calls(Case):
         async def looped():
             return [each async for each in f.map(f.map([1, 2]))]
 
-        f, target = skep.Function.from_name("a", "f"), mock.Mock(map=lambda payloads, **_: map(double, payloads), amap=amap)
+        class Outputs:
+            def __init__(self, items):
+                self.items, self._forget_failures = items, mock.Mock()
+
+            def __next__(self):
+                return next(self.items)
+
+            def __anext__(self):
+                return self.items.__anext__()
+
+        f = skep.Function.from_name("a", "f")
+        target = mock.Mock(map=lambda payloads, **_: Outputs(map(double, payloads)), amap=lambda payloads, **_: Outputs(amap(payloads)))
         with mock.patch.object(cluster, "caller", lambda: mock.Mock(function=lambda *_, **__: target)):
             self.assertEqual((list(f.map(f.map([1, 2]))), asyncio.run(looped())), ([4, 8], [4, 8]))
 
@@ -696,12 +695,6 @@ class RemoteCalls(Case):
         with self.function("broken") as f:
             self.assertRaisesRegex(skep.Error, "INTERNAL", f.remote, 1)
         self.assertEqual((len(self.server.jobs), self.server.facts["broken"]["calls"]), (1, 0))
-
-    def test_a_repeated_spawn_omits_the_option_that_an_older_cluster_refuses(self):
-        with self.function("dated") as f:
-            f._unit.has_retries = True
-            self.assertEqual(f.remote(1)[2], [1])
-        self.assertEqual((len(self.server.jobs), self.server.facts["dated"]["refused"]), (1, 2))
 
     def test_an_output_whose_download_breaks_is_read_again(self):
         with self.function("echo") as f, mock.patch.object(skep.Invocation, "result", side_effect=[skep.Unknown("lost"), values.dumps(7)]):

@@ -6,14 +6,13 @@ A function echoes its payload. Its name, up to the first dot, says what goes wro
     lose-one   the first answer is lost           lose-all   all are           lose-deny  the first is, and then the token has ended
     full       its queue holds 50                 shaky      the first spawn of each key is done, and answered UNKNOWN
     cramped    its store holds 3 outputs, and the first input ends last; a lazy release makes space
-    old        as cramped, on a server that cannot release
     hang       a call waits until its caller has gone
     problem    a call is answered with the problem that is its payload
     narrow     a proxy refuses bodies above 64 KiB                  sealed     as cramped, for a token that may not release
-    mute       a request for a result gets no answer                expiring   the token ends during a wait, which is answered NOT_FOUND
+    mute       a request for a result gets no answer                expiring   the token ends during a wait, which is answered with 401
     late       the first spawn is done, and gets no answer          broken     a spawn is done, and answered INTERNAL
-    dated      a spawn with the option once is refused, the first time for want of a leader
     raw        a call is answered with its payload, in place of HTTP
+    whole      a call that accepts items is answered without them
     items      a call that accepts items gets those that its payload lists as [KIND, LATIN-1 TEXT]; a last "hang" or "drop" breaks the stream off
 
 A spawned payload that is one of the JSON strings in ENDS ends that way; "held" waits for a release, and "gone" is forgotten. The function `control`
@@ -131,7 +130,7 @@ class Mock(http.server.ThreadingHTTPServer):
         return {"code": "UNKNOWN", "message": "the leader was lost"} if name.startswith("shaky") else {"code": "OK", "invocation": made, "existing": False}
 
     def is_cramped(self, job: Job) -> bool:
-        return job.function.startswith(("cramped", "old", "sealed"))
+        return job.function.startswith(("cramped", "sealed"))
 
     def can_end(self, job: Job) -> bool:
         if self.is_cramped(job) and job.state == "queued":
@@ -216,8 +215,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
                 raise Problem(401, "DENIED")
             if len(body) > JSON_BYTES_MAX:
                 raise Problem(413, "INVALID")
-            if parts[-1] == "call" and parts[1].startswith("items") and self.headers["Accept"] == "application/skep-items":
-                self.stream(parts[1], json.loads(self.call(parts[1], query, body)))
+            if parts[-1] == "call" and not parts[1].startswith("whole") and self.headers["Accept"] == "application/skep-items":
+                output = self.call(parts[1], query, body)
+                self.stream(parts[1], json.loads(output) if parts[1].startswith("items") else [[0, output.decode("latin-1")], [5, '{"code":"OK"}']])
                 return
             if parts[-1] == "call":
                 self.answer(200, self.call(parts[1], query, body))
@@ -249,11 +249,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.note(name, "left")
         raise Lost
 
-    def expires(self, made: str, wait_ms: int) -> bool:
-        ends = self.server.jobs[made].function.startswith("expiring") and wait_ms > 0 and self.token() != TOKEN
-        if ends:
+    def perhaps_expire(self, made: str, wait_ms: int) -> None:
+        if self.server.jobs[made].function.startswith("expiring") and wait_ms > 0 and self.token() != TOKEN:
             self.server.tokens.discard(self.token())
-        return ends
+            raise Problem(401, "DENIED")
 
     def answer(self, status: int, body: bytes) -> None:
         self.wfile.write(b"HTTP/1.1 %d Mock\r\nContent-Length: %d\r\n\r\n%s" % (status, len(body), body))
@@ -298,9 +297,6 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def durable(self, parts: list[str], query: dict[str, str], body: bytes) -> tuple[str, dict[str, Any]]:
         """The function that it is about, and the answer."""
         mock = self.server
-        if parts[-1] == "spawn" and parts[1].startswith("dated") and "once" in query:
-            self.note(parts[1], "refused")
-            raise Problem(503, "UNAVAILABLE") if mock.facts[parts[1]]["refused"] == 1 else Problem(501, "UNSUPPORTED")
         if parts[-1] == "spawn":
             return parts[1], mock.spawn(parts[1], body, self.headers["Idempotency-Key"].encode("latin-1").decode(), query)
         if parts[-1] == "spawns":
@@ -310,8 +306,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return parts[1], {"items": [mock.spawn(parts[1], base64.b64decode(item.pop("payload_base64")), item.pop("key"), item) for item in items]}
         if parts == ["outcomes"]:
             asked = json.loads(body)
-            if self.expires(asked["ids"][0], asked["wait_ms"]):
-                return "", {"items": [], "errors": [{"invocation": each, "code": "NOT_FOUND"} for each in asked["ids"]]}
+            self.perhaps_expire(asked["ids"][0], asked["wait_ms"])
             answer = mock.outcomes(asked["ids"], asked["wait_ms"])
             return mock.jobs[asked["ids"][0]].function, answer
         if parts == ["releases"]:
@@ -321,7 +316,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             if query == {"forget": "true"}:
                 mock.facts[name]["forgotten"] += len(ids)
                 return name, {"errors": []}
-            if name.startswith("old") or query != {"lazy": "true"}:
+            if query != {"lazy": "true"}:
                 raise Problem(404, "NOT_FOUND")
             if name.startswith("sealed"):
                 return name, {"errors": [{"invocation": each, "code": "DENIED", "message": "no permission"} for each in ids]}
@@ -339,8 +334,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             job.state = "canceled"
             self.note(job.function, "canceled")
             return job.function, {"index": 1}
-        if self.expires(parts[1], int(query["wait_ms"])):
-            raise Problem(404, "NOT_FOUND")
+        self.perhaps_expire(parts[1], int(query["wait_ms"]))
         mock.wait([parts[1]], int(query["wait_ms"]))
         return job.function, mock.outcome(parts[1])
 

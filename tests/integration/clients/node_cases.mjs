@@ -62,7 +62,7 @@ test("values come back as they went, over one connection", async () => {
 // The trace headers, which must be the same for each way to invoke.
 async function traceSent(options) {
   const seen = [];
-  for (const way of [(f) => f.call(1, options), (f) => f.spawn(1, options), (f) => f.map([1], options).toArray(), (f) => f.stream(1, options).next()]) {
+  for (const way of [(f) => f.call(1, options), (f) => f.spawn(1, options), (f) => f.map([1], options).toArray(), (f) => all(f.stream(1, options))]) {
     const f = own();
     await way(f);
     seen.push((await f.facts()).trace);
@@ -103,7 +103,10 @@ test("a stream decodes each kind, over one connection", async () => {
   for (const _ of range(2)) assert.deepEqual(await all(f.stream(items)), ["12", 12, Buffer.from("12"), 12, "é", ""]);
   assert.equal((await f.facts()).connections, 1);
   assert.equal((await all(skep.fn("items", { output: "text" }).stream([[2, "a\xc3"], [2, "\xa9"], END]))).join(""), "aé");
-  assert.deepEqual(await all(own().stream([1, 2])), [[1, 2]], "an older server gives one item");
+});
+
+test("an answer that is not a stream is no output", async () => {
+  assert.match((await thrown(skep.Unknown, () => all(own("whole").stream([1, 2])))).message, /not a stream/);
 });
 
 test("a stream that breaks off throws, and is not sent again", async () => {
@@ -319,10 +322,10 @@ test("a map releases large outputs, also those that wait for their turn when it 
 });
 
 test("a map that stays blocked is busy", async () => {
-  const old = own("old", { patience: 0 });
-  const outputs = old.map(range(20).map(() => Buffer.alloc(20_000)));
+  const sealed = own("sealed", { patience: 0 });
+  const outputs = sealed.map(range(20).map(() => Buffer.alloc(20_000)));
   await assert.rejects(outputs.toArray(), (error) => error instanceof skep.Busy && error.key === outputs.key);
-  assert.equal((await old.facts()).releases, 1);
+  assert.equal((await sealed.facts()).releases, 1);
 });
 
 test("a large result without a key may be evicted once it is read", async () => {

@@ -277,8 +277,8 @@ class Streams(Case):
         asyncio.run(read_one())
         self.assertEqual(control("await", f"{f.name} left 3")["left"], 3)
 
-    def test_an_older_server_gives_one_item(self) -> None:
-        self.assertEqual(list(self.function().stream([1, 2])), [[1, 2]])
+    def test_an_answer_that_is_not_a_stream_is_no_output(self) -> None:
+        self.assertIn("not a stream", str(self.raised(skep.Unknown, list, self.function("whole").stream([1, 2]))))
 
 
 class Settings(Case):
@@ -533,7 +533,7 @@ class Maps(Case):
 
     def test_a_map_that_stays_blocked_is_busy(self) -> None:
         with self.assertRaisesRegex(skep.Busy, "the store is full"):
-            list(self.function("old", patience=0).map([b"x" * 20000] * 20))
+            list(self.function("sealed", patience=0).map([b"x" * 20000] * 20))
         self.assertEqual(self.facts["releases"], 1)
 
     def test_a_map_with_a_key_or_without_the_permission_keeps_its_outputs(self) -> None:

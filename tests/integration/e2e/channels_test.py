@@ -127,10 +127,7 @@ CHANNELS = [
     ("a failed start", failed_start, r"cannot load \*\*\*", LOGIN),
     ("a step's output", build(image="tiny-1", build=PRINTS_SECRETS), r"\n\*\*\*\n", SECRET),
     ("a step's errors", lambda case: case.said, r"(\*\*\*\s*){3}.*exit code 1", LOGIN),
-    ("a save", python(f"saved_files({SECRET!r}, False)"), "kept", SECRET),
-    ("a save of release 0.2.0", python(f"saved_files({SECRET!r}, True)"), "kept", SECRET),
-    ("a sandbox's file for release 0.2.0",
-     python(f"released_settings({SECRET!r})"), '"MODE": "fast".*"/work"', SECRET),
+    ("a save", python(f"saved_files({SECRET!r})"), "kept", SECRET),
 
     ("a function with a login", request("closed"), "the-apps.*" + OWN_KEYS, TOKEN),
     ("a public function", request("open"), "the-apps.*" + OWN_KEYS, TOKEN),

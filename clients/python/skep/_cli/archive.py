@@ -103,7 +103,6 @@ class Archive:
             self._walk("", ignore.parse(ignore.ALWAYS) + [rule for each in contexts for rule in each.restored])
         head = {"without_modules": self._lacks_modules, "above": _roots_above(self._root), "originals": self._originals}
         head["own_secrets"] = os.environ.get("_SKEP_OWN_SECRETS", "")  # cli/deploy/remote_deploy.h
-        # An older builder refuses a list, and builds nothing from a part.
         line = head if self.paths is None else [head | {"paths": self.paths}]
         self.data = json.dumps(line).encode() + b"\n" + data.getvalue()
 

@@ -20,7 +20,6 @@ from .arguments import Arguments
 _CUDA_VARIABLE = "CONDA_OVERRIDE_CUDA"
 _RESULT_FILE = "/tmp/result.json"
 _RUNS_MAX = 20
-_USAGE = 2
 _INSTANCE_WAIT_S = 600.0
 _SILENT_WAIT_S = 3.0
 _PROGRESS_S = 10.0
@@ -38,15 +37,6 @@ def _variables(args: Arguments) -> list[str]:
             raise skep.Invalid(f"--build-env {variable}: the variable is not set")
         variables.append(variable if "=" in variable else f"{variable}={os.environ[variable]}")
     return variables
-
-
-def _prepare(client: skep.Client, builder: str) -> None:
-    try:
-        api.request(client, "POST", "/actions/builder.prepare", body={"name": builder})
-    except skep.Invalid as error:
-        if str(error).startswith(("no such action", "no such path")):
-            raise skep.Invalid("the cluster is too old for this command: it needs cluster version 19") from None
-        raise
 
 
 def _hold(client: skep.Client, builder: str) -> skep.Sandbox:
@@ -116,7 +106,7 @@ def _write_lock(directory: str, path: str, text: str) -> None:
 
 
 def _run_once(client: skep.Client, builder: str, words: list[str], pieces: Iterable[bytes]) -> tuple[int, dict[str, Any]]:
-    _prepare(client, builder)
+    api.request(client, "POST", "/actions/builder.prepare", body={"name": builder})
     with _hold(client, builder) as box:
         process = skep.Process(box, ["deploy", ".", *words], None, None, None)
         process._first.append(("attached", True))
@@ -140,16 +130,6 @@ def run(args: Arguments) -> int:
     while runs < _RUNS_MAX:
         runs += 1
         code, result = _run_once(client, builder, words, source.pieces(variables, needed))
-        if code == _USAGE and source.paths is not None and "reads_paths" not in result:
-            console.warn("skep: the builder is of an older release; sending the whole directory")
-            source = archive.Archive(directory, with_modules, withholds)
-            continue
-        if code == _USAGE and (source.files or variables) and "reads_preamble" not in result:
-            console.warn("skep: the builder is of an older release; trying its format")
-            if args.has("build-env"):
-                console.warn("warning: a builder of that release shows the values of --build-env in its node's process list")
-            words, variables = words + [f"--build-env={variable}" for variable in variables], []
-            result = {"rerun_in": builder, "needs_one_archive": True}
         for path, text in result.get("files", {}).items():
             _write_lock(directory, path, text)
         if "rerun_in" not in result or code == 130:

@@ -196,15 +196,13 @@ def application(args: Arguments) -> int:
 def setting(args: Arguments) -> int:
     if not args.name:
         raise skep.Invalid("name the setting")
-    found = [row for row in api.rows("settings", name=args.name) if row["key"] == args.name]
-    if not found:
-        raise skep.Invalid("the key is not set, and the leader is too old to know its default")
-    source = found[0].get("source", "set")
+    row = api.rows("settings", name=args.name)[0]
+    source = row["source"]
     if source == "default" and not args.wants_json:
         console.tell("the key is not set; this is its default")
     elif source != "set" and not args.wants_json:
         console.tell(f"the key is not set; this is the value of {source}")
-    tables.print_done(args, found[0], str(found[0]["value"]))
+    tables.print_done(args, row, str(row["value"]))
     return 0
 
 

@@ -8,7 +8,7 @@
 
 docs/guides/clients.md is the manual.
 
-`skep` finds the public names in this module. So does the runner of an older node.
+`skep` finds the public names in this module.
 """
 
 from .._caller.aliases import Command, Duration, Output, Trace

@@ -189,24 +189,13 @@ class HttpsChildren(Children):
             if not self.keeps and outcome.size > INLINE_BYTES_MAX:
                 self.large[index] = outcome.invocation
         refusals = fields["errors"]
-        if refusals and (not seconds or await self.is_refused(refusals[0]["invocation"])):
-            for item in refusals:
-                self.ended[self.pending.pop(item["invocation"])] = refusal_of(item, Gone)
+        for item in refusals:
+            self.ended[self.pending.pop(item["invocation"])] = refusal_of(item, Gone)
         for asked in ids:
             if asked in self.pending:  # It moves to the back, so that the others get their turn.
                 self.pending[asked] = self.pending.pop(asked)
         self.note_blocked(fields.get("blocked"), progressed=bool(fields["items"] or refusals))
         self.client._note_stall(self.function.name, fields)
-
-    async def is_refused(self, invocation: str) -> bool:
-        """Confirms a wait's error: older schedulers answer NOT_FOUND when the token ends."""
-        try:
-            await self.transport.state(invocation)
-        except Error as error:
-            if error._status == 401 or is_transient(error):
-                raise
-            return True
-        return False
 
     def note_blocked(self, why: str | None, progressed: bool) -> None:
         """why: the reason why outputs cannot be stored."""

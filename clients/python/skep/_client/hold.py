@@ -255,15 +255,7 @@ class Hold:
             until=max(until, time.monotonic() + GRACE_S),
             needs=("invocation",),
         )
-        try:
-            fields = (await self._client._request(waiter, request)).json
-        except Invalid as error:
-            if str(error).startswith("no such path"):
-                raise Invalid(
-                    "sandboxes need cluster version 18, "
-                    "and cannot be created through the socket of a function"
-                ) from None
-            raise
+        fields = (await self._client._request(waiter, request)).json
         self.id = path_part("invocation id", fields["invocation"])
         self.existing = key is not None and bool(fields.get("existing"))
 

@@ -18,7 +18,6 @@ from .request import Request, refusal_of
 if TYPE_CHECKING:
     from .transport import HttpsTransport
 
-KIND_NONE = 0
 KIND_END = 5  # Only this frame proves that the output is complete.
 KIND_MORE = 0x80  # The next frame continues the item.
 
@@ -41,9 +40,10 @@ class HttpsItems(Items):
         if self.is_closed:
             return None
         answer = self.answer or await self.begin()
-        if answer.source is None:  # An older skep-web sends the whole output.
+        if answer.source is None:
             self.close()
-            return (KIND_NONE, answer.body) if answer.body else None
+            message = f"{self.transport.client.url}: the answer is not a stream"
+            raise errors.make(errors.Unknown, message, invocation=self.invocation)
         try:
             kind, data = await self.item(answer.source)
         except (OSError, ValueError) as error:

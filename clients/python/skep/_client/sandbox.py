@@ -241,13 +241,13 @@ class Sandbox(Hold):
             "gpu": gpu,
             "block_network": block_network,
         }
-        idle_seconds = maker.idle_seconds(args, idle_timeout)
+        idle_seconds = idle_timeout or maker.SECONDS_MAX
         box = await maker.open(
             app, options, more, idle_seconds, labels, timeout=timeout, saved=saved, ports=ports
         )
         box._env = variables
         box._workdir = workdir
-        await maker.prepare(box, args, variables_of(None, env), pty, is_saved=saved is not None)
+        await maker.prepare(box, args, pty)
         return box
 
     @dual_static
@@ -731,19 +731,15 @@ class Sandbox(Hold):
             if self._end is not None and self._end.lacks_output:
                 explain(f"the cluster has not kept the unread output of the sandbox {self.id}")
         else:
-            with contextlib.suppress(Gone):
+            with contextlib.suppress(Gone, Invalid):  # It has ended already.
                 await self._record_exit(waits, end)
             self._set_end(sandbox_end.exited(end))
         return self._end.output if self._end else b""
 
     async def _record_exit(self, waits: Waits, code: int) -> None:
-        """Ends the sandbox with that code. Only nodes after release 0.2.0 also do so themselves."""
-        reason = sandbox_end.exit_reason(code)
-        arguments = {"reason": reason, "exit_code": str(code)}
-        try:
-            await self._act(waiter_of(waits), "invocation.cancel", arguments)
-        except Invalid:  # It has ended already, or a gateway of release 0.2.0 refuses exit_code.
-            await waits.call(self._client.invocation(self.id), "cancel", reason)
+        """Ends the sandbox with that code. Its node does so too, but that may take a moment."""
+        arguments = {"reason": sandbox_end.exit_reason(code), "exit_code": str(code)}
+        await self._act(waiter_of(waits), "invocation.cancel", arguments)
 
     def _entry_point(self) -> ContainerProcess[str]:
         try:

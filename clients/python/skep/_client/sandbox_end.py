@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import base64
-import re
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
@@ -15,7 +14,6 @@ OTHER = ""
 
 _TIMED_OUT = 124  # as of the command `timeout`
 KILLED = 137  # as of a process after SIGKILL
-_EXIT_REASON = "its entry point exited with "  # Clients of release 0.2.0 read this text.
 
 
 class End(NamedTuple):
@@ -31,25 +29,11 @@ def exited(code: int) -> End:
 
 
 def exit_reason(code: int) -> str:
-    return f"{_EXIT_REASON}{code}"
+    return f"its entry point exited with {code}"
 
 
 def unexplained(message: str) -> End:
     return End(OTHER, KILLED, message)
-
-
-def _fields_of_release_0_2(outcome: Mapping[str, Any]) -> dict[str, Any]:
-    """The clients, agents and schedulers of that release record the cause only in the message.
-
-    Its wording cannot change any more.
-    """
-    if outcome["code"] == "TIMEOUT":
-        is_idle = outcome["message"].startswith("it was idle")
-        return {"ended_by": IDLE if is_idle else TIMEOUT}
-    code = re.fullmatch(f"canceled: {_EXIT_REASON}([0-9]+)", outcome["message"])
-    if code is not None:
-        return {"ended_by": EXIT, "exit_code": int(code[1])}
-    return {"ended_by": OTHER}
 
 
 def _output_of(outcome: Mapping[str, Any]) -> bytes:
@@ -60,11 +44,11 @@ def _output_of(outcome: Mapping[str, Any]) -> bytes:
 
 def of(outcome: Mapping[str, Any]) -> End:
     """For an outcome whose state is not `queued`."""
-    fields = outcome if "ended_by" in outcome else _fields_of_release_0_2(outcome)
+    cause = outcome.get("ended_by", TIMEOUT if outcome["code"] == "TIMEOUT" else OTHER)
     message = f"the sandbox has ended: {outcome['message']}"
-    if fields["ended_by"] == EXIT:
+    if cause == EXIT:
         output = _output_of(outcome)
-        return End(EXIT, fields["exit_code"], message, output, lacks_output=not output)
-    if fields["ended_by"] in (TIMEOUT, IDLE):
-        return End(fields["ended_by"], _TIMED_OUT, message)
+        return End(EXIT, outcome["exit_code"], message, output, lacks_output=not output)
+    if cause in (TIMEOUT, IDLE):
+        return End(cause, _TIMED_OUT, message)
     return unexplained(message)

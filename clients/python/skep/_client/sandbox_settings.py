@@ -1,8 +1,7 @@
-"""The settings of `Sandbox.create` that other processes need. They are files in the sandbox."""
+"""The settings of `Sandbox.create` that other processes need. They are a file in the sandbox."""
 
 from __future__ import annotations
 
-import contextlib
 import json
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -14,8 +13,6 @@ if TYPE_CHECKING:
 
 # It has secrets, and /dev/shm is neither saved nor on a disk.
 FILE = "/dev/shm/.skep-sandbox"
-# Clients of release 0.2.0 use only this file. Newer clients write no secret to it.
-OLD_FILE = "/tmp/.skep-sandbox"
 
 
 class Settings(NamedTuple):
@@ -24,21 +21,21 @@ class Settings(NamedTuple):
     has_entry: bool
 
 
-async def write(box: Sandbox, waiter: Waiter, path: str, settings: Settings) -> None:
-    await box._write_at(waiter, path, json.dumps(settings).encode(), mode=0o600)
+async def write(box: Sandbox, waiter: Waiter, settings: Settings) -> None:
+    await box._write_at(waiter, FILE, json.dumps(settings).encode(), mode=0o600)
 
 
-def _parse(path: str, content: bytes) -> Settings:
+def _parse(content: bytes) -> Settings:
     try:
         given, workdir, has_entry = json.loads(content)
         variables = {str(name): str(value) for name, value in dict(given).items()}
     except (ValueError, TypeError, RecursionError):
-        raise Invalid(f"a command of the sandbox has changed {path}; use skep.attach") from None
+        raise Invalid(f"a command of the sandbox has changed {FILE}; use skep.attach") from None
     return Settings(variables, str(workdir) if workdir else None, bool(has_entry))
 
 
 async def read(box: Sandbox, waiter: Waiter) -> Settings:
-    for path in (FILE, OLD_FILE):
-        with contextlib.suppress(FileNotFoundError):
-            return _parse(path, await box._read_at(waiter, path))
-    return Settings({}, None, False)
+    try:
+        return _parse(await box._read_at(waiter, FILE))
+    except FileNotFoundError:
+        return Settings({}, None, False)

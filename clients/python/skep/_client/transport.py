@@ -157,9 +157,6 @@ class HttpsTransport(Transport):
             if not isinstance(error, (Unreachable, Unknown)):
                 with contextlib.suppress(Error):  # The upload also expires.
                     await self.send(Request("DELETE", path, "cancel", upload, repeatable=False))
-            if isinstance(error, Invalid) and str(error).startswith("no such path"):
-                message = "a payload over 4 MiB needs cluster version 9: upgrade the cluster"
-                raise Invalid(message) from None
             raise
 
     # Invocations
@@ -194,11 +191,9 @@ class HttpsTransport(Transport):
         )
         try:
             return (await self.ask(invocation, request)).json
-        except Error as error:
-            # Older schedulers answer NOT_FOUND when the token ends during a wait.
+        except Timeout as error:
             # A wait that got no connection may have missed the outcome.
-            is_doubtful = isinstance(error, Gone) or (isinstance(error, Timeout) and error._unsent)
-            if lane != "wait" or not is_doubtful:
+            if lane != "wait" or not error._unsent:
                 raise
         return await self.state(invocation, "poll", until)
 

@@ -31,7 +31,6 @@ ANSWER_FLAGS_AT = 17
 TAKES_FAILURE_OUTPUT = 1  # in place of a priority
 QUEUED, DONE, DEAD, CANCELED = range(1, 5)
 ASK_HEAD = struct.Struct("<IBBBBQQQQQQ")
-FLAGS_AT = 4
 ANSWER_HEAD = struct.Struct("<QQBBH")
 PATIENCE_S = 60.0  # for an election, or for a limit that passes
 CHECK_S = 3.0
@@ -262,9 +261,8 @@ class Request:
                                  *(id_parts(invocation) if invocation else (0, 0)))
         except (struct.error, UnicodeError) as error:
             raise errors.Invalid(f"a name or an option is out of range: {error}") from None
-        front, trace = b"".join((head, *names)), trace and struct.pack("<H", len(trace)) + trace
-        self.parent, self.kind, self.data = parent, kind, b"".join((front, trace, payload))
-        self.trace = slice(len(front), len(front) + len(trace)) if trace else None  # its place in the data
+        trace = trace and struct.pack("<H", len(trace)) + trace
+        self.parent, self.kind, self.data = parent, kind, b"".join((head, *names, trace, payload))
         self.repeatable, self.waits = repeatable, kind == RESULT and timeout_ms > 0
         self.fails_fast = fails_fast  # as in SpawnOptions
         self.number = 0  # while it is not sent
@@ -295,17 +293,7 @@ class Request:
         self.number, self.due = 0, now + max(self.backoff, least)
         self.backoff = min(2 * self.backoff, BACKOFF_S_MAX)
 
-    def drop_trace(self, place: slice) -> None:
-        data = bytearray(self.data)
-        del data[place]
-        data[FLAGS_AT] &= ~TRACED
-        self.data, self.trace = bytes(data), None
-
     def take(self, answer: Answer, now: float) -> None:
-        if answer.code == "INVALID" and self.trace is not None and not answer.flags & RAN:
-            self.drop_trace(self.trace)  # An older agent refuses the flag. Any other reason comes again.
-            self.send()
-            return
         if answer.code == "CANCELED" and not answer.flags & RAN and self.outlives_parent and not self.has_streamed and self.parent.has_returned():
             self.parent = INSTANCE
             self.send()
@@ -342,10 +330,10 @@ class Request:
         """Does what is due, and returns whether the request has ended, or has an item."""
         frame = self.frame  # Another thread may add the items that precede it.
         if self.credit:
-            self.has_streamed, self.trace = True, None
+            self.has_streamed = True
             lazy.items.send_input(self)
         if self.items:
-            self.has_streamed, self.trace = True, None
+            self.has_streamed = True
             return True
         if frame is not None:
             self.frame = None

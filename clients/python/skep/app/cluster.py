@@ -98,33 +98,14 @@ def has_writable_root() -> bool:
     return bool(offers()["writable_root"])
 
 
-def has_read_only_steps() -> bool:
-    return bool(offers().get("read_only_steps"))  # Older schedulers lack the field.
-
-
-def has_step_locks() -> bool:
-    """They came with the same cluster version as read-only volumes of steps."""
-    return has_read_only_steps()
-
-
-def has_ignore_errors() -> bool:
-    """So did the key scaling.ignore_errors."""
-    return has_read_only_steps()
-
-
-def has_sandbox_labels() -> bool:
-    """They came with the same cluster version as saves that expire, and as the output of a sandbox that has ended."""
-    return bool(offers().get("sandbox_labels"))
-
-
 def platform() -> str:
-    """The nodes' architecture, as container tools write it. Older clusters are x86-64."""
-    return "linux/arm64" if offers().get("architecture") == "arm64" else "linux/amd64"
+    """The nodes' architecture, as container tools write it."""
+    return "linux/arm64" if offers()["architecture"] == "arm64" else "linux/amd64"
 
 
 def lock_ending() -> str:
     """The ending of the lock files that fit only one architecture: cli/packages/lock_names.h."""
-    return ".arm64.lock" if offers().get("architecture") == "arm64" else ".lock"
+    return ".arm64.lock" if offers()["architecture"] == "arm64" else ".lock"
 
 
 def has_gvisor() -> bool:

@@ -403,8 +403,7 @@ class Function(AnyFunction, Generic[P, R, L]):
             release=True,
             deadline="7d",
         )
-        if hasattr(outputs, "_forget_failures"):  # The runner of release 0.2.0 cannot.
-            outputs._forget_failures()
+        outputs._forget_failures()
         return outputs
 
     async def _map(

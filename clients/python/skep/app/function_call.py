@@ -33,10 +33,10 @@ def load_result(data: bytes, pickle: bool) -> Any:
 def _is_of_own_namespace(invocation: Any) -> bool:
     """For an invocation whose outcome has been read."""
     if not place.is_local():
-        if getattr(invocation, "_in_own_namespace", False):
+        if invocation._in_own_namespace:
             return True
-        # Older agents and a server's socket do not name the namespace, but an instance reads only
-        # the jobs of its callees.
+        # A server's socket does not name the namespace, but an instance reads only the jobs of its
+        # callees.
         return not place.INSTANCE.get("calls_other_namespaces")
     if invocation._function is None:
         return False

@@ -7,7 +7,7 @@ from typing import Any
 
 import skep
 
-from . import cluster, library_files, marks, place
+from . import library_files, marks, place
 from .application import Unit
 from .classes import REQUIRED
 
@@ -83,8 +83,7 @@ class Rules:
         keys["scaling"] = scaling = {
             key: given[name] for name, key in _SCALING.items() if name in given
         }
-        if cluster.has_ignore_errors():  # A new instance would load the model again.
-            scaling["ignore_errors"] = True
+        scaling["ignore_errors"] = True  # A new instance would load the model again.
         if "scaledown_window" in given:
             scaling["idle"] = _duration(given["scaledown_window"])
         if not any("batch" in mark for mark in self._marks):

@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Any
 
 import skep
 
-from . import cluster, deploy_tool, dockerfile_context, local_files, place, python_steps
+from . import deploy_tool, dockerfile_context, local_files, place, python_steps
 from .image import Step
 from .image_plan import HOME, ImagePlan, digest
 
@@ -58,12 +58,6 @@ def _place_of(step: Step) -> str:
 
 def _volume_entry(volume: Volume) -> str | dict[str, str]:
     if not volume.read_only_mount:
-        return volume.name
-    if not cluster.has_read_only_steps():
-        place.note(
-            f"a build step can write to the read-only volume {volume.name}, "
-            "until the cluster is upgraded and finalized"
-        )
         return volume.name
     return {"shared": volume.name, "write": "no"}
 

@@ -219,11 +219,7 @@ class ImagePlan:
             return self.obstacle
         if self.base.kind != "debian":
             return Reason(self.base.at, "this base image may have packages of its own")
-        if self.needs.steps is not None:
-            return self.needs.steps
-        if self.apts and self.pips and not cluster.has_step_locks():
-            return Reason(self.apts[0].at, "the cluster's upgrade to 0.3.0 is not finalized")
-        return None
+        return self.needs.steps
 
     def _earlier_fallback(self, locks: Path | None) -> Reason | None:
         for step in self.pips:
@@ -300,8 +296,6 @@ class ImagePlan:
         uses_pip = not python_steps.uses_uv(step, bool(self.condas))
         if uses_pip and self.base.kind != "debian" and not self.has_conda:
             return "extra_options= needs the image's pip, which may be too old; use uv_pip_install"
-        if not cluster.has_step_locks():
-            return "the cluster's upgrade to 0.3.0 is not finalized"
         return None
 
     def unlocked(self) -> list[Reason]:

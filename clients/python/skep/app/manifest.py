@@ -454,7 +454,7 @@ class Plan:
         keys["calls"] = calls
         if "image" in keys:
             keys["code"] = CODE_FOLDER
-            # The programs of an image expect these of a container. An older cluster's builder has no such default.
+            # The programs of an image expect these of a container.
             keys["network"]["interfaces"] = "yes"
             keys["resources"]["terminal"] = "yes"
         rules = function_rules.Rules(unit, given, members, self.names, self.is_public)

@@ -39,7 +39,7 @@ def is_local() -> bool:
 
 def scheduled_time() -> datetime | None:
     """In a run of a function's `schedule`: the time, in UTC, for which the run was scheduled. Otherwise None."""
-    return getattr(CONTEXT.get(), "scheduled_time", None)  # The context of an older runner lacks it.
+    return getattr(CONTEXT.get(), "scheduled_time", None)
 
 
 def current_function_call_id() -> str | None:

@@ -49,7 +49,7 @@ def fits_a_call(payload: bytes) -> bool:
 def _stored_nothing(error: skep.Error) -> bool:
     """After any other error, such as an internal error, the invocation may exist."""
     refusals = (skep.Unreachable, skep.Busy, skep.Denied, skep.Invalid)
-    return isinstance(error, refusals) and getattr(error, "_refused_at_once", False)
+    return isinstance(error, refusals) and error._refused_at_once
 
 
 async def pieces(waits: Waits, target: Any, payload: bytes) -> AsyncGenerator[bytes, None]:
@@ -72,20 +72,17 @@ class RemoteCall:
         self._unit = unit
         self._target = target
         self._payload_for = payload_for
-        # The runner of release 0.2.0 lacks the option, and a cluster may still be of that version.
-        self._has_once = hasattr(target, "_spawn_once")
 
     async def output(self) -> bytes:
         """Raises the errors of the client or the runner."""
         unit, is_denied = self._unit, False
-        if self._has_once and not unit.is_spawn_denied:
+        if not unit.is_spawn_denied:
             try:
                 spawned = await self._spawn_once(self._payload_for(SPAWN), fails_fast=True)
             except skep.Error as error:
                 if not _stored_nothing(error):
                     raise
                 is_denied = isinstance(error, skep.Denied)
-                self._has_once = not isinstance(error, skep.Invalid)
             else:
                 return await self._outcome(spawned)
 
@@ -98,16 +95,7 @@ class RemoteCall:
 
     async def durably(self, payload: bytes) -> bytes:
         """Spawns the payload, also if that takes several tries, and waits for its output."""
-        if self._has_once:
-            try:
-                spawned = await self._spawn_once(payload, fails_fast=False)
-            except skep.Invalid as error:  # The cluster may be too old for the option.
-                if error._doubted:
-                    raise
-                self._has_once = False
-        if not self._has_once:
-            spawned = await self._waits.call(self._target, "spawn", payload, key=new_key())
-        return await self._outcome(spawned)
+        return await self._outcome(await self._spawn_once(payload, fails_fast=False))
 
     async def _spawn_once(self, payload: bytes, fails_fast: bool) -> Any:
         key = os.urandom(16).hex()
@@ -174,15 +162,11 @@ class RemoteCall:
             raise  # The invocation continues. An error names it, and a closed coroutine cannot wait.
         except BaseException as error:
             if isinstance(error, (skep.Failed, skep.Timeout, skep.Canceled)) and error.invocation:
-                await self._forget(spawned, waits_for_it=True)
+                await spawned._forget(self._waits.blocks, waits_for_it=True)
             elif not self._unit.is_detached:  # an interrupt, a task's cancel, or a deadlock
                 with contextlib.suppress(skep.Error):
                     await self._waits.call(spawned, "cancel")
-                    await self._forget(spawned, waits_for_it=True)
+                    await spawned._forget(self._waits.blocks, waits_for_it=True)
             raise
-        await self._forget(spawned, waits_for_it=False)
+        await spawned._forget(self._waits.blocks, waits_for_it=False)
         return output
-
-    async def _forget(self, spawned: Any, waits_for_it: bool) -> None:
-        if self._has_once:
-            await spawned._forget(self._waits.blocks, waits_for_it)

@@ -36,8 +36,6 @@ if TYPE_CHECKING:
 
 _SECONDS_MAX = 24 * 3600
 _IDLE_SECONDS_MIN = 5
-# Under release 0.2.0, a sandbox whose entry point has exited waits this long for a reader.
-_UNREAD_SECONDS = 300
 _INSTANCE_WAIT = "10m"
 _SNAPSHOT_SECONDS_MAX = 365 * 24 * 3600
 # `verbose` asks for more logs in Modal's dashboard, and `cidr_allowlist` is an older name.
@@ -51,11 +49,6 @@ def check_local(what: str) -> None:
             "create the sandbox in a local entrypoint, "
             "or run the command in the function with subprocess",
         )
-
-
-async def require_labels(waits: Waits, what: str) -> None:
-    if not await waits.thread(cluster.has_sandbox_labels):
-        raise skep.Invalid(f"{place.caller()}: {what} needs cluster version 21; ask your operator")
 
 
 def _egress_rules(ranges: Sequence[str]) -> list[str]:
@@ -161,14 +154,10 @@ class SandboxMaker:
     async def labels(
         self, app: App | None, name: str | None, tags: Mapping[str, str] | None
     ) -> bytes:
-        """Empty for a cluster that has no labels yet."""
-        if name is not None or tags:
-            await require_labels(self._waits, "a sandbox with name= or tags=")
-        if not await self._waits.thread(cluster.has_sandbox_labels):
-            return b""
+        namespace = await self._waits.thread(cluster.namespace)
         if name is not None and app is not None:
             cluster.check_environment("named sandbox", app._environment)
-        names = place.Names(cluster.namespace(), app._title() if app else "skep")
+        names = place.Names(namespace, app._title() if app else "skep")
         app_id = (app.app_id if app else None) or names.of()
         if app is not None:
             app._sandbox_app_id = app_id
@@ -198,12 +187,6 @@ class SandboxMaker:
             f"{step.at}: you have no image {step.value} in the namespace {cluster.namespace()}; "
             "it may have expired"
         )
-
-    @staticmethod
-    def idle_seconds(args: Sequence[str], idle_timeout: float | None) -> float:
-        if idle_timeout:
-            return idle_timeout
-        return _UNREAD_SECONDS if args else _SECONDS_MAX
 
     async def open(
         self,
@@ -260,20 +243,14 @@ class SandboxMaker:
                 raise exception.AlreadyExistsError(f"{place.caller()}: {error}") from None
             raise
 
-    async def prepare(
-        self, box: Sandbox, args: Sequence[str], plain: dict[str, str], pty: bool, is_saved: bool
-    ) -> None:
-        """Starts the entry point. A failure ends the sandbox. `plain` is `env` without secrets."""
-        waiter = waiter_of(self._waits)
+    async def prepare(self, box: Sandbox, args: Sequence[str], pty: bool) -> None:
+        """Starts the entry point. A failure ends the sandbox."""
         try:
             if box._workdir:
                 await self._waits.run(box.filesystem.make_directory, box._workdir)
-            files = ((sandbox_settings.FILE, box._env), (sandbox_settings.OLD_FILE, plain))
-            for path, variables in files:
-                settings = Settings(variables, box._workdir, bool(args))
-                # A save may have brought the old file with the settings of another sandbox.
-                if any(settings) or is_saved:
-                    await sandbox_settings.write(box, waiter, path, settings)
+            settings = Settings(box._env, box._workdir, bool(args))
+            if any(settings):
+                await sandbox_settings.write(box, waiter_of(self._waits), settings)
             if args:
                 await self._start_entry(box, args, pty)
         except BaseException:
@@ -288,7 +265,7 @@ class SandboxMaker:
         # The command may exit before a lost response is repeated. Its streams then tell the end.
         with contextlib.suppress(skep.Gone):
             # Nobody may ever read the output, so the oldest output is dropped.
-            await entry._start(waiter, tty=pty, drop=True, entry=cluster.has_sandbox_labels())
+            await entry._start(waiter, tty=pty, drop=True, entry=True)
         box._follow(Process._started(box, ENTRY_KEY))
 
     async def snapshot(self, box: Sandbox, timeout: float | None, ttl: float | None) -> Image:
@@ -296,8 +273,7 @@ class SandboxMaker:
             place.note(f"{place.caller()}: with ttl=None, the image is kept for 365 days")
         elif not 1 <= ttl <= _SNAPSHOT_SECONDS_MAX:
             raise skep.Invalid(f"{place.caller()}: ttl= is 1 to {_SNAPSHOT_SECONDS_MAX} s")
-        await require_labels(self._waits, "Sandbox.snapshot_filesystem")
-        if not cluster.has_writable_root():
+        if not await self._waits.thread(cluster.has_writable_root):
             place.refuse(
                 "snapshot_filesystem without a node that has a writable root",
                 "save(NAME) keeps /app, and `skep dev --sudo` has such a node",

@@ -14,7 +14,7 @@ from .._client.request import path_part
 from .._client.sandbox import Sandbox
 from .._client.waiting import waiter_of
 from . import cluster, place
-from .sandbox import check_local, require_labels
+from .sandbox import check_local
 
 
 def _open_rows(namespace: str) -> list[dict[str, Any]]:
@@ -71,8 +71,7 @@ class SandboxFinder:
     async def by_name(self, app_name: str, name: str, environment: str | None) -> Sandbox:
         check_local("Sandbox.from_name")
         encoded = sandbox_labels.encode_name(name)
-        await require_labels(self._waits, "Sandbox.from_name")
-        names = place.Names(cluster.namespace_of(environment), app_name)
+        names = place.Names(await self._waits.thread(cluster.namespace_of, environment), app_name)
         for row in await self._waits.thread(_open_rows, names.namespace):
             if (row["application"], row["name"]) == (names.of(), encoded):
                 return _sandbox_of(row)
@@ -83,10 +82,10 @@ class SandboxFinder:
     async def select(self, app_id: str | None, tags: Mapping[str, str] | None) -> list[Sandbox]:
         check_local("Sandbox.list")
         wanted = sandbox_labels.check_tags({} if tags is None else tags)
-        await require_labels(self._waits, "Sandbox.list")
+        namespace = await self._waits.thread(cluster.namespace)
         return [
             _sandbox_of(row)
-            for row in await self._waits.thread(_open_rows, cluster.namespace())
+            for row in await self._waits.thread(_open_rows, namespace)
             if app_id in (None, row["application"])
             and wanted.items() <= sandbox_labels.decode_tags(row["tags"]).items()
         ]

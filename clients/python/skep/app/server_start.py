@@ -15,17 +15,14 @@ from typing import TYPE_CHECKING, NoReturn
 if TYPE_CHECKING:
     from .handlers import Served
 
-_VARIABLE = "SKEP_START_FILE"  # An older runner does not set it.
+_VARIABLE = "SKEP_START_FILE"
 _PARKED = b"parked"
 _LOOK_S = 1.0  # in case the program takes the runner's signal for itself
 
 
 def begin() -> None:
     """Keeps requests away until `serve`. Call it before the program is imported."""
-    if _VARIABLE in os.environ:
-        _write(b"")
-    elif os.environ.get("SKEP_SNAPSHOT") == "memory":
-        raise RuntimeError("the snapshot of a web_server needs a newer agent on this node")
+    _write(b"")
 
 
 def serve(served: Served) -> NoReturn:
@@ -35,8 +32,7 @@ def serve(served: Served) -> NoReturn:
         os.environ.update(_wait_for_restore())
         _reseed()
         served.after_restore()
-    if _VARIABLE in os.environ:
-        os.unlink(os.environ[_VARIABLE])
+    os.unlink(os.environ[_VARIABLE])
     served.function_of(served.members[0], served.own)()
     while True:
         signal.pause()

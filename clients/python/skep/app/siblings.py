@@ -263,8 +263,6 @@ def _redirect(folder: str, routes: list[tuple[str, int, int]], own_hosts: set[st
 def open_urls(urls: dict[str, str], callees: dict[str, str | None]) -> None:
     """Both arguments are by the functions' names. Call this once, and not before a snapshot."""
     siblings = _unreachable([sibling_of(name, urls[name], callees[name]) for name in callees])
-    if "_SKEP_LOOPBACK_KEY" not in os.environ:  # An older agent makes no certificate.
-        siblings = [sibling for sibling in siblings if sibling.scheme != "https"]
     if not siblings:
         return
     folder = tempfile.mkdtemp(prefix=".skep-urls-", dir="/tmp")

@@ -19,29 +19,18 @@ def by_id(call):
     return skep.FunctionCall.from_id(call.object_id)
 
 
-def sandbox(secret, **more):
+def sandbox(secret):
     return skep.Sandbox.create(
         image=skep.Image.from_dockerfile("Dockerfile"),
         secrets=[skep.Secret.from_dict({"KEY": secret})],
         block_network=True,
         manifest={"isolation": "cell"},
-        **more,
     )
 
 
-def released_settings(secret):
-    """Returns what from_id of release 0.2.0 reads."""
-    box = sandbox(secret, env={"MODE": "fast"}, workdir="/work")
-    settings = skep.attach(box.object_id).read("/tmp/.skep-sandbox")
-    box.terminate()
-    return settings
-
-
-def saved_files(secret, as_released):
+def saved_files(secret):
     """Returns the variable of an attached sandbox, and the files of its save."""
     box = sandbox(secret)
-    if as_released:
-        assert box.exec("mv", "/dev/shm/.skep-sandbox", "/tmp").wait() == 0
     again = skep.Sandbox.from_id(box.object_id)
     assert again.exec("sh", "-c", f"[ $KEY = {secret} ] && echo kept >/.skep-sandbox").wait() == 0
     skep.attach(box.object_id).save("draft")
