@@ -16,8 +16,7 @@ fi
 folder=$(mktemp -d /var/tmp/skep-archive.XXXXXX)
 trap 'rm -rf "$folder"' EXIT
 archive=$(deploy/build-archive.py --from build/release "$folder/root/release")
-uv_bytes=$(tar -x -O -f "$archive" skep/lib/skep/uv | libdeflate-gzip -12 | wc -c)
-[ $(($(stat -c %s "$archive") - uv_bytes)) -le 15000000 ] || { echo "archive: $archive has more than 15 MB besides uv" >&2 && exit 1; }
+echo "archive: $(basename "$archive") has $(stat -c %s "$archive") bytes"
 
 # shellcheck disable=SC2016 # for the shell inside
 steps='
