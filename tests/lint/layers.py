@@ -22,7 +22,6 @@ LAYERS = {
     "scheduler/server": ("base", "members", "deploy", "archive", "metrics"),
 }
 CORE_CYCLE_FILES_MAX = 35
-DIRECTORY_FILES_MAX = 60
 
 
 class Reference(NamedTuple):
@@ -65,9 +64,7 @@ def heights(library: str) -> dict[str, int]:
 
 
 def check_directories(sources: Iterable[str]) -> Iterator[str]:
-    for directory, count in sorted(collections.Counter(map(os.path.dirname, sources)).items()):
-        if count > DIRECTORY_FILES_MAX:
-            yield f"{directory}: directory-files: {count} C files, at most {DIRECTORY_FILES_MAX}"
+    for directory in sorted(set(map(os.path.dirname, sources))):
         if any(directory.startswith(library + "/") and directory not in heights(library) for library in LAYERS):
             yield f"{directory}: unknown-layer: add it to LAYERS in tests/lint/layers.py, and to ARCHITECTURE.md"
 

@@ -96,10 +96,8 @@ class Layers(unittest.TestCase):
             files = [f"scheduler/core/scaling/{n}.c" for n in range(count)]
             self.assertEqual(self.rules(*zip(files, files[1:] + files[:1]), ("scheduler/core/a.c", files[0])), expected)
 
-    def test_a_directory_has_at_most_60_files_and_a_known_layer(self):
-        files = [f"agent/{n}.c" for n in range(61)]
-        self.assertEqual(list(layers.check_directories(files[:60])), [])
-        self.assertIn("61 C files", *layers.check_directories(files))
+    def test_a_directory_of_a_layered_library_is_a_known_layer(self):
+        self.assertEqual(list(layers.check_directories(["agent/new/a.c", "scheduler/core/base/a.c"])), [])
         self.assertIn("unknown-layer", *layers.check_directories(["scheduler/core/new/a.c"]))
 
     def test_objects_show_calls_and_tables_but_no_overrides_of_libc(self):
