@@ -151,6 +151,7 @@ nav:
           - Cluster file keys: reference/cluster-file.md
           - reference/alerts.md
           - reference/metrics.md
+          - reference/isolation-checks.md
           - Exercise files: reference/exercise-files.md
           - Workload replay: reference/replay.md
       - Figures and releases:

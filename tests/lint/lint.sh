@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Everything that can be checked without building: banned constructs (rules.py), the order of directories (folders.py), the Python package's
-# imports and format (python_package.py), the manual against the code (docs.py, metrics_page.py), wording (words.py), the test tiers
+# imports and format (python_package.py), the manual against the code (docs.py, NAME_page.py), wording (words.py), the test tiers
 # (tier_members.py), the manual's site (MkDocs), clang-format, flake8, type checks and shellcheck. selftest.py shows that these checks can fail.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
@@ -32,6 +32,7 @@ python3 tests/lint/folders.py || bad=1
 python3 tests/lint/python_package.py || bad=1
 python3 tests/lint/docs.py || bad=1
 python3 tests/lint/metrics_page.py || bad=1
+python3 tests/lint/isolation_page.py || bad=1
 python3 tests/lint/words.py || bad=1
 python3 tests/lint/release.py || bad=1
 python3 -B tests/lint/tier_members.py || bad=1

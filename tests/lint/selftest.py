@@ -17,6 +17,7 @@ sys.dont_write_bytecode = True
 
 import docs  # noqa: E402
 import folders  # noqa: E402
+import isolation_page  # noqa: E402
 import layers  # noqa: E402
 import mkdocs_hooks  # noqa: E402
 import packages  # noqa: E402
@@ -272,6 +273,23 @@ class Docs(unittest.TestCase):
         self.assertEqual(list(docs.check_columns({"a.md": f"{line}\n"})), [])
         self.assertEqual(list(docs.check_columns({"a.md": f"\n- {line}\n"})), ["a.md:2: 162 columns, at most 160"])
         self.assertEqual(list(docs.check_columns({"a.md": f"| {line} |\n    {line}\n```\n{line}x\n```\n"})), [])
+
+
+class IsolationPage(unittest.TestCase):
+    CODE = '#define PROBE_CHECKS(X) \\\n    X(a, "a-b", "opens /proc/x " \\\n "and y_z") \\\n    X(c, "c", \\\n "the same through ..")\n'
+
+    def test_each_check_gets_a_sentence_in_place_of_the_old_rows(self):
+        self.assertEqual(isolation_page.generated(f"Text.\n{isolation_page.HEAD}| `gone` | It was. |\n", self.CODE),
+                         f"Text.\n{isolation_page.HEAD}| `a-b` | It opens `/proc/x` and `y_z`. |\n| `c` | It does the same through `..`. |\n")
+
+    def test_a_row_of_another_form_is_not_left_out(self):
+        with self.assertRaisesRegex(ValueError, "a row is not of the form"):
+            isolation_page.generated("", self.CODE + 'X(d, NAME, "tries")')
+
+    def test_a_page_that_is_out_of_date_fails_until_it_is_written(self):
+        with tempfile.NamedTemporaryFile() as page:
+            statuses = [texts.update_page(page.name, lambda _: "new", ["a.py", *options]) for options in ([], ["--wrote"], ["--write"], [])]
+        self.assertEqual(statuses, [1, 2, 0, 0])
 
 
 class Site(unittest.TestCase):

@@ -4,7 +4,8 @@ import ast
 import glob
 import os
 import re
-from typing import Iterator, NamedTuple
+import sys
+from typing import Callable, Iterator, NamedTuple
 
 import rules
 
@@ -36,6 +37,30 @@ class Text(NamedTuple):
 def read(path: str) -> str:
     with open(os.path.join(ROOT, path), encoding="utf-8") as f:
         return f.read()
+
+
+def update_page(path: str, generate: Callable[[str], str], argv: list[str]) -> int:
+    """The main function of a page's generator: with --write it replaces the page, and otherwise it fails if the page is out of date.
+
+    `generate` gets the present page and returns the right one, or raises ValueError. The result is the exit status.
+    """
+    script = f"tests/lint/{os.path.basename(argv[0])}"
+    if argv[1:] not in ([], ["--write"]):
+        print(f"usage: {script} [--write]", file=sys.stderr)
+        return 2
+    old = read(path)
+    try:
+        new = generate(old)
+    except ValueError as error:
+        print(f"{path}: {error}", file=sys.stderr)
+        return 1
+    if argv[1:]:
+        with open(os.path.join(ROOT, path), "w", encoding="utf-8") as f:
+            f.write(new)
+    elif new != old:
+        print(f"{path} is out of date: run python3 {script} --write", file=sys.stderr)
+        return 1
+    return 0
 
 
 def page_paths() -> list[str]:
