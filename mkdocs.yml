@@ -135,6 +135,7 @@ nav:
           - Manifest: reference/manifest.md
           - reference/python-apps.md
           - reference/http-api.md
+          - reference/http-parameters.md
       - Functions:
           - reference/runtime-environment.md
           - reference/writable-root.md

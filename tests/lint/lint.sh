@@ -32,6 +32,7 @@ python3 tests/lint/folders.py || bad=1
 python3 tests/lint/python_package.py || bad=1
 python3 tests/lint/docs.py || bad=1
 python3 tests/lint/metrics_page.py || bad=1
+python3 tests/lint/http_page.py || bad=1
 python3 tests/lint/isolation_page.py || bad=1
 python3 tests/lint/words.py || bad=1
 python3 tests/lint/release.py || bad=1

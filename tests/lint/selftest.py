@@ -17,6 +17,7 @@ sys.dont_write_bytecode = True
 
 import docs  # noqa: E402
 import folders  # noqa: E402
+import http_page  # noqa: E402
 import isolation_page  # noqa: E402
 import layers  # noqa: E402
 import mkdocs_hooks  # noqa: E402
@@ -273,6 +274,37 @@ class Docs(unittest.TestCase):
         self.assertEqual(list(docs.check_columns({"a.md": f"{line}\n"})), [])
         self.assertEqual(list(docs.check_columns({"a.md": f"\n- {line}\n"})), ["a.md:2: 162 columns, at most 160"])
         self.assertEqual(list(docs.check_columns({"a.md": f"| {line} |\n    {line}\n```\n{line}x\n```\n"})), [])
+
+
+class HttpPage(unittest.TestCase):
+    CODE = """enum { DAY_MS = 24 * 3600 * 1000 };
+#define FUNCTION "/api/v1/functions" "/{function}"
+#define BOTH (PARAM_BIT(WAIT) | \\
+    PARAM_BIT(KEY))
+    [PARAM_WAIT] = {"wait_ms", PARAM_IS_NUMBER, 1, UINT64_C(2) * DAY_MS, "One, " "two.", nullptr},
+    [PARAM_KEY] =
+        {"key", PARAM_IS_TEXT, 1, 1 << 7, "Help.", "idempotency-key"},
+    ROUTE("GET", "/api/v1/pools/{pool}", "a", "A", serve_a, .params = PARAM_BIT(WAIT), ONE(A)),
+    ROUTE("GET", "/healthz", "b", "B", serve_b, ONE(B)),
+    ROUTE("POST", FUNCTION "/spawn", "c", "C", serve_c,
+          .params = BOTH),
+};
+"""
+    PAGE = "| `wait_ms` | 1 to 5 | It waits. |\n| `Idempotency-Key` | | It repeats. |\n"
+
+    def test_values_and_requests_come_from_the_code(self):
+        self.assertEqual(http_page.generated(f"{self.PAGE}{http_page.REQUESTS_HEAD}| `GET gone` | `a` |\n", self.CODE),
+                         "| `wait_ms` | 1 to 172,800,000 | It waits. |\n| `Idempotency-Key` | up to 128 bytes | It repeats. |\n"
+                         f"{http_page.REQUESTS_HEAD}| `GET pools/NAME` | `wait_ms` |\n| `POST F/spawn` | `wait_ms`, `Idempotency-Key` |\n")
+
+    def test_each_parameter_and_no_other_has_a_meaning(self):
+        for old, new, fault in (("It waits.", "", "describe `wait_ms`"), ("wait_ms", "gone", "has no parameter `gone`")):
+            with self.assertRaisesRegex(ValueError, fault):
+                http_page.generated(self.PAGE.replace(old, new), self.CODE)
+
+    def test_an_unknown_constant_is_named(self):
+        with self.assertRaisesRegex(ValueError, "definition of WEEK_MS"):
+            http_page.generated(self.PAGE, self.CODE.replace("* DAY_MS", "* WEEK_MS"))
 
 
 class IsolationPage(unittest.TestCase):
