@@ -1,5 +1,5 @@
 """What the documentation must have, compared with the code: each setting of the cluster.
-Its links lead somewhere, the files that it names are there, its scripts can be run, and its lines are not too long.
+Its links lead somewhere, the files that it names are there, its scripts can be run, and its lines and pages are not too long.
 The index leads to every page, the pages that sources name exist, and the product has each message that the troubleshooting page quotes.
 
 usage: docs.py
@@ -21,6 +21,8 @@ TROUBLESHOOTING = "docs/operate/troubleshooting.md"
 SELFTEST = "tests/lint/selftest.py"  # its samples name pages that do not exist
 
 COLUMNS_MAX = 160
+# For each page that people read from start to end. The reference, which has all generated pages, and the internals have no budget.
+PAGE_WORDS_MAX = {"docs/tutorials": 1000, "docs/guides": 1700, "docs/concepts": 2200, "docs/operate": 2200}
 PAGES_ON_CODE = ("ARCHITECTURE.md", "CONTRIBUTING.md", "docs/internals/overview.md", "docs/internals/decisions.md")
 
 
@@ -139,6 +141,14 @@ def check_columns(pages):
                 yield f"{path}:{number}: {len(line)} columns, at most {COLUMNS_MAX}"
 
 
+def check_budgets(pages: dict[str, str]) -> Iterator[str]:
+    """Words count as in `wc -w`, with tables and examples."""
+    for path, text in pages.items():
+        budget, count = PAGE_WORDS_MAX.get(os.path.dirname(path)), len(text.split())
+        if budget is not None and count > budget:
+            yield f"{path}: {count} words, at most {budget}: split the page or move details to the reference, and keep the sentences whole"
+
+
 def check_titles(pages: dict[str, str]) -> Iterator[str]:
     for path, text in pages.items():
         if not re.search(r"^# .+\n\n\s*\S", text, re.M):
@@ -182,6 +192,7 @@ def findings():
     yield from check_named_pages(other_files(pages), pages)
     yield from check_messages(pages[TROUBLESHOOTING], {path: read(path) for path in texts.source_paths()})
     yield from check_columns(pages)
+    yield from check_budgets(pages)
     yield from check_titles(pages)
     folders = {name for name in os.listdir(ROOT) if os.path.isdir(os.path.join(ROOT, name))}
     yield from check_paths({path: pages[path] for path in PAGES_ON_CODE}, folders)

@@ -269,6 +269,11 @@ class Docs(unittest.TestCase):
     def test_an_empty_page_is_refused(self):
         self.assertEqual(list(docs.check_titles({"a.md": "", "b.md": "# B\n\nText.\n"})), ["a.md: a page needs a title and text"])
 
+    def test_a_guide_has_a_budget_and_the_reference_has_none(self):
+        full = "word " * 1700
+        self.assertEqual(list(docs.check_budgets({"docs/guides/a.md": full, "docs/reference/a.md": full * 9, "docs/internals/a.md": full * 9})), [])
+        self.assertIn("docs/guides/a.md: 1701 words, at most 1700", *docs.check_budgets({"docs/guides/a.md": full + "more"}))
+
     def test_prose_has_160_columns(self):
         line = "word " * 32
         self.assertEqual(list(docs.check_columns({"a.md": f"{line}\n"})), [])
