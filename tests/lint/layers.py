@@ -21,6 +21,8 @@ LAYERS = {
     CORE: ("base", "stats", "model", "access", "scaling", "invocations", "nodes", "pools", "cluster", "actions", "query"),
     "scheduler/server": ("base", "members", "deploy", "archive", "metrics"),
 }
+# Directories that hold one subject of a layer, with that layer. The directories of one layer may call each other.
+SUBJECTS = {f"{CORE}/{subject}": f"{CORE}/scaling" for subject in ("health", "holds", "releases")}
 CORE_CYCLE_FILES_MAX = 35
 
 
@@ -59,12 +61,17 @@ def references(objects: Mapping[str, str]) -> list[Reference]:
             for user, symbol in sorted(uses) if symbol in owners]
 
 
+def layer_of(source: str) -> str:
+    directory = os.path.dirname(source)
+    return SUBJECTS.get(directory, directory)
+
+
 def heights(library: str) -> dict[str, int]:
     return {name: height for height, name in enumerate([*(f"{library}/{layer}" for layer in LAYERS[library]), library])}
 
 
 def check_directories(sources: Iterable[str]) -> Iterator[str]:
-    for directory in sorted(set(map(os.path.dirname, sources))):
+    for directory in sorted(set(map(layer_of, sources))):
         if any(directory.startswith(library + "/") and directory not in heights(library) for library in LAYERS):
             yield f"{directory}: unknown-layer: add it to LAYERS in tests/lint/layers.py, and to ARCHITECTURE.md"
 
@@ -72,15 +79,15 @@ def check_directories(sources: Iterable[str]) -> Iterator[str]:
 def upward(found: Sequence[Reference]) -> Iterator[str]:
     for height in map(heights, LAYERS):
         for user, symbol, owner in found:
-            if height.get(os.path.dirname(user), len(height)) < height.get(os.path.dirname(owner), 0):
+            if height.get(layer_of(user), len(height)) < height.get(layer_of(owner), 0):
                 yield f"{user}: call-upward: {symbol} is in {owner}: move it down, or move its caller up"
 
 
 def directory_uses(found: Sequence[Reference]) -> folders.Places:
     places: folders.Places = {}
     for user, symbol, owner in found:
-        if os.path.dirname(user) != os.path.dirname(owner):
-            places.setdefault(os.path.dirname(user), {}).setdefault(os.path.dirname(owner), f"{user} uses {symbol}")
+        if layer_of(user) != layer_of(owner):
+            places.setdefault(layer_of(user), {}).setdefault(layer_of(owner), f"{user} uses {symbol}")
     return places
 
 

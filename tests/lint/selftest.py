@@ -90,6 +90,13 @@ class Layers(unittest.TestCase):
             self.assertEqual(self.rules((f"scheduler/{high}/b.c", f"scheduler/{low}/a.c")), [])
         self.assertEqual(self.rules(("scheduler/server/base/a.c", "scheduler/core/b.c"), ("scheduler/core/base/a.c", "common/b.c")), [])
 
+    def test_the_subjects_of_a_layer_call_each_other_but_not_upward(self):
+        scaling, health = "scheduler/core/scaling/a.c", "scheduler/core/health/b.c"
+        self.assertEqual(self.rules((scaling, health), (health, scaling)), [])
+        self.assertEqual(self.rules((health, "scheduler/core/invocations/c.c")), ["call-upward"])
+        self.assertEqual(self.rules(("scheduler/core/access/c.c", health)), ["call-upward"])
+        self.assertEqual(list(layers.check_directories([health])), [])
+
     def test_other_directories_may_not_call_each_other(self):
         self.assertEqual(self.rules(("cli/exercise/a.c", "cli/commands/b.c"), ("cli/commands/c.c", "cli/exercise/d.c")), ["directory-cycle"])
 
