@@ -8,7 +8,7 @@ exec </dev/null
 . deploy/host_system.sh
 if ! builds_natively; then
     # The tree has no sudo. Every tier but quick runs as root, and lint installs packages.
-    [[ " $* " =~ \ --(c|f|e|l|pr) ]] && as_root=(--root) || as_root=()
+    [[ " $* " =~ \ --(c|f|l|plat|pr|se) ]] && as_root=(--root) || as_root=()
     exec deploy/debian-tree.sh "${as_root[@]}" tests/run.sh "$@"
 fi
 command -v python3 >/dev/null || deploy/install-deps.sh

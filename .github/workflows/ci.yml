@@ -52,7 +52,7 @@ jobs:
       - name: Test
         run: .ci/run
 
-  # The tier quick on a real arm64 processor. The suite arm64 only emulates one.
+  # The tier quick on a real arm64 processor. `tests/run.sh --platforms arm64` only emulates one.
   arm64:
     runs-on: ubuntu-24.04-arm
     timeout-minutes: 60

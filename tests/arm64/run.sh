@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds Skep for arm64 in build/arm64, and tests it under emulation. Needs root, and deploy/install-deps.sh --arm64.
 #
-#     tests/arm64/run.sh STEP...               runs steps of the suite arm64; each is a file in tests/arm64/steps
+#     tests/arm64/run.sh STEP...               runs steps of `tests/run.sh --platforms arm64`; each is a file in tests/arm64/steps
 #     tests/arm64/run.sh [--16k] -- COMMAND    runs a command as root in the emulated machine, and builds nothing
 #
 # The machine sees the source tree with build/arm64, and has no network device. The command starts in the current directory, with the

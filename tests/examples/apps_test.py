@@ -1,6 +1,6 @@
 """Runs the commands in the READMEs of the example applications as they stand there, on a copy of the examples and a cluster of its own.
 
-usage: apps_test.py BUILD [TEST...]      a build directory; tests/run.sh --examples does the rest
+usage: apps_test.py BUILD [TEST...]      a build directory; tests/run.sh --platforms examples does the rest
 """
 
 import collections

@@ -1,6 +1,6 @@
 """Runs the commands of docs/guides/other-languages.md as they stand there, on a copy of the examples and a cluster of its own.
 
-usage: languages_test.py BUILD [TEST...]      a build folder of the release preset; tests/run.sh --examples does the rest
+usage: languages_test.py BUILD [TEST...]      a build folder of the release preset; tests/run.sh --platforms examples does the rest
 """
 
 import json

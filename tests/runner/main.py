@@ -3,85 +3,83 @@
 import argparse
 import io
 import os
+import re
+import secrets
 import shutil
 import signal
 import subprocess
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 import presets
 import record
 import tiers
 import tree
 from session import Session
-from tiers import Tier
+from tiers import Selection, Tier
 
 DESCRIPTION = "Installs the packages that the tests need, builds, and runs tests. Without options: the tier quick, in less than ten minutes."
 PRODUCT_TARGETS = [f"{name}/all" for name in ("agent", "cli", "common", "proto", "scheduler", "simulations")]
+FIXED_SEED = "1"
+
+
+def parse_shard(text: str) -> tuple[int, int]:
+    match = re.fullmatch(r"(\d+)/(\d+)", text)
+    if not match or not 1 <= int(match[1]) <= int(match[2]):
+        raise argparse.ArgumentTypeError(f"{text} is not K/N with K from 1 to N")
+    return int(match[1]), int(match[2])
 
 
 def parse_options(all_tiers: Mapping[str, Tier]) -> argparse.Namespace:
-    listing = "".join(f"  {tier.name:13}{'(heavy suite) ' if tier.directories else ''}{tier.about}\n" for tier in all_tiers.values())
-    parser = argparse.ArgumentParser(prog="tests/run.sh", description=DESCRIPTION, epilog=f"tiers (tests/tiers.toml):\n{listing}",
+    parts = [name for name, tier in all_tiers.items() if tier.is_part]
+    listing = "".join(f"  {name:10}{all_tiers[name].about}\n" for name in parts)
+    parser = argparse.ArgumentParser(prog="tests/run.sh", description=DESCRIPTION, epilog=f"parts of the tier platforms (tests/tiers.toml):\n{listing}",
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     mode = parser.add_mutually_exclusive_group()
-    mode.add_argument("--ci", action="store_true", help="what CI runs: the tiers quick and ci, with the same seeds for every commit")
-    mode.add_argument("--full", nargs="*", metavar="TIER", help="every tier, or the named tiers, with new random inputs")
-    mode.add_argument("--clean", dest="full", action="store_const", const=["clean"], help="the same as --full clean")
-    mode.add_argument("--examples", dest="full", action="store_const", const=["examples"], help="the same as --full examples")
+    mode.add_argument("--ci", action="store_true", help="what CI runs: the tiers quick and ci")
+    mode.add_argument("--full", action="store_true", help="the verdict on a tree: the tiers quick, ci and full")
+    mode.add_argument("--platforms", nargs="*", metavar="PART", help="each part of the tier platforms, or the named parts")
+    mode.add_argument("--search", action="store_true", help="look for faults with new seeds and libFuzzer; gives no verdict")
     mode.add_argument("--lint", action="store_true", help="lint only; builds the product to check its layers")
     mode.add_argument("--preset", metavar="NAME", help="all tests of one CMake preset: release, debug, asan, tsan, clang, fuzz or coverage")
-    parser.add_argument("--only", metavar="PATTERN", help="only the tests with this name (with * and ?) or @LABEL")
-    parser.add_argument("--again", action="store_true", help="start over; without this option, a run leaves out what has passed on this tree")
-    parser.add_argument("--plan", action="store_true",
-                        help="run nothing; print the tests, and the heavy suites that the changes since SKEP_BASE (default: origin/main) touch")
+    parser.add_argument("--only", nargs="+", action="extend", default=[], metavar="PATTERN",
+                        help="only the tests with one of these names (with * and ?) or @LABELs, as in --full --only e2e_guides")
+    parser.add_argument("--shard", type=parse_shard, default=(1, 1), metavar="K/N",
+                        help=f"only the Kth of N shares; to merge the results, copy the files of each {record.DIRECTORY} into one")
+    parser.add_argument("--again", action="store_true", help="repeat what has passed; without this option, a run leaves that out")
+    parser.add_argument("--plan", action="store_true", help="run nothing; print the tests")
     options = parser.parse_args()
-    for name in options.full or ():
-        if name not in all_tiers:
-            parser.error(f"there is no tier {name}; the tiers are {', '.join(all_tiers)}")
+    for name in options.platforms or ():
+        if name not in parts:
+            parser.error(f"there is no part {name}; the parts are {', '.join(parts)}")
     if options.plan and (options.lint or options.preset):
-        parser.error("--plan goes with --ci, with --full, or alone")
+        parser.error("--plan does not go with --lint or --preset")
     return options
 
 
 def choose_tiers(options: argparse.Namespace, all_tiers: Mapping[str, Tier]) -> list[Tier]:
-    if options.full is not None:
-        return [all_tiers[name] for name in dict.fromkeys(options.full or all_tiers)]
-    if options.ci:
-        return [all_tiers["quick"], all_tiers["ci"]]
-    return [all_tiers["quick"]]
+    if options.platforms is not None:
+        names = options.platforms or [name for name, tier in all_tiers.items() if tier.is_part]
+    elif options.search:
+        names = ["search"]
+    elif options.full:
+        names = ["quick", "ci", "full"]
+    else:
+        names = ["quick", "ci"] if options.ci else ["quick"]
+    return [all_tiers[name] for name in dict.fromkeys(names)]
 
 
-def choose_seed(options: argparse.Namespace, source: tree.Tree) -> str:
-    if given := os.environ.get("SKEP_NEW_SEED"):
-        return given
-    if options.full is not None or options.preset:
-        return str(record.random_seed(source, options.again))
-    return record.FIXED_SEED
-
-
-def suggest_suites(all_tiers: Mapping[str, Tier]) -> str:
-    changes = tree.changes()
-    if changes is None:
-        return "To see the heavy suites that your changes touch, set SKEP_BASE to the commit before them."
-    base, paths = changes
-    suites = tiers.touched_suites(all_tiers, paths)
-    if not suites:
-        return f"The changes since {base} touch no heavy suite. SKEP_BASE sets another base."
-    return f"The changes since {base} touch these heavy suites: tests/run.sh --full {' '.join(suites)}"
-
-
-def print_plan(options: argparse.Namespace, all_tiers: Mapping[str, Tier]) -> None:
-    print(suggest_suites(all_tiers))
+def print_plan(all_tiers: Mapping[str, Tier], chosen: Sequence[Tier], selection: Selection) -> None:
     if not shutil.which("cmake"):
         sys.exit("tests/run.sh: --plan needs the build tools: run deploy/install-deps.sh --dev")
-    for tier in choose_tiers(options, all_tiers):
-        print(f"\n{tier.name}: {tier.about}")
+    for tier in chosen:
+        print(f"{tier.name}: {tier.about}")
         for name, line in tier.commands.items():
-            print(f"  {name}: {line}")
+            if selection.has_command(f"{tier.name}: {name}"):
+                print(f"  {name}: {line}")
         for preset in tier.patterns:
-            tests = tiers.members(all_tiers, tier, preset, presets.tests_of(preset), options.only)
-            print(f"  {preset}: {' '.join(test.name for test in tests)}")
+            tests = tiers.members(all_tiers, tier, preset, presets.tests_of(preset))
+            print(f"  {preset}: {' '.join(test.name for test in tests if selection.has_test(test))}")
 
 
 def run_lint(session: Session) -> None:
@@ -100,7 +98,7 @@ def run_whole_preset(session: Session, preset: str) -> None:
             if preset in tier.patterns:
                 session.run_preset(tier, preset)
     else:
-        everything = Tier("all", "", {preset: ["*", "!soak", "!@upgrade"]})
+        everything = Tier("all", "", {preset: ["*", "!soak", "!@upgrade", "!sim_*new_seeds"]})
         session.tiers = {everything.name: everything}
         session.run_preset(everything, preset)
 
@@ -122,36 +120,38 @@ def run_as_root() -> int:
 def main() -> int:
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(line_buffering=True)
-    all_tiers = tiers.load()
+    all_tiers, pages = tiers.load()
     options = parse_options(all_tiers)
+    chosen = choose_tiers(options, all_tiers)
+    selection = Selection(options.only, *options.shard)
     if options.plan:
         signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # for `--plan | head`
-        print_plan(options, all_tiers)
+        print_plan(all_tiers, chosen, selection)
         return 0
-    if os.geteuid() != 0 and (options.ci or options.full is not None or options.preset):
-        return run_as_root()
+    if options.preset or chosen != [all_tiers["quick"]]:
+        if os.geteuid() != 0:
+            return run_as_root()
+        if os.getcwd().startswith("/tmp/"):
+            print("warning: the snapshot tests mount their own /tmp, and fail in a checkout below /tmp")
 
-    source = tree.Tree()
-    os.environ["SKEP_NEW_SEED"] = choose_seed(options, source)
-    session = Session(all_tiers, record.Record(source, options.again), retries=options.ci, only=options.only)
+    seed = os.environ.get("SKEP_NEW_SEED") or (str(secrets.randbits(32)) if options.search else FIXED_SEED)
+    os.environ["SKEP_NEW_SEED"] = seed
+    print(f"seed: SKEP_NEW_SEED={seed}")
+    passes = record.Record(tree.Tree(), pages, again=options.again or options.search)
+    session = Session(all_tiers, passes, retries=options.ci, selection=selection)
     if options.lint:
         if session.install(["--dev"]):
             run_lint(session)
-        return session.finish()
-
-    print(f"seed: SKEP_NEW_SEED={os.environ['SKEP_NEW_SEED']}")
-    if options.preset:
+    elif options.preset:
         if session.install(["--dev"]):
             run_whole_preset(session, options.preset)
-        return session.finish()
-
-    chosen = choose_tiers(options, all_tiers)
-    if os.getcwd().startswith("/tmp/") and chosen != [all_tiers["quick"]]:
-        print("warning: the snapshot tests mount their own /tmp, and fail in a checkout below /tmp")
-    if session.install(sorted({option for tier in chosen for option in tier.install})):
+    elif options.platforms is not None:
+        for part in chosen:
+            session.run_part(part)
+    elif session.install(sorted({option for tier in chosen for option in tier.install})):
         for tier in chosen:
             session.run_tier(tier)
-    return session.finish()
+    return session.finish_search(seed) if options.search else session.finish()
 
 
 if __name__ == "__main__":

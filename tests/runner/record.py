@@ -1,7 +1,7 @@
-"""Remembers which tests and commands have passed on a tree, so that a later run can continue.
+"""Remembers which tests and commands have passed, so that a later run can continue.
 
-The directory has one JSON file for each combination of tree, user and SKEP_ variables, which
-include the seed. Each change replaces the file atomically. A damaged file counts as empty.
+Each outcome is a JSON file. Its name is a digest of the test's name, the files that the test depends on, the processor, the user and the SKEP_ variables,
+which include the seed. So the records of several runs or machines merge by copying their files into one directory. A damaged file counts as absent.
 """
 
 import contextlib
@@ -10,14 +10,12 @@ import hashlib
 import json
 import os
 import pathlib
-import secrets
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping, Sequence
 
-from tree import Tree
+from tree import Tree, theme_file
 
 DIRECTORY = pathlib.Path("build/passes")
-FILES_MAX = 100
-FIXED_SEED = "1"
+FILES_MAX = 20000
 
 
 @dataclasses.dataclass
@@ -25,7 +23,7 @@ class Outcome:
     passed: bool
     seconds: int = 0
     skips: list[str] = dataclasses.field(default_factory=list)  # as TEST:CASE
-    flaky: bool = False  # it had failed before, with the same tree and seed
+    flaky: bool = False  # it had failed before, with the same files and seed
     committed_tree: str = ""  # of a command, since some commands test a clone of HEAD
     unchecked: bool = False  # ctest has not ended, so nothing has looked for the test's leftovers
 
@@ -36,30 +34,13 @@ class Outcome:
         return all(isinstance(skip, str) for skip in self.skips)
 
 
-def read_outcomes(path: pathlib.Path) -> dict[str, Outcome]:
+def read_outcome(path: pathlib.Path) -> tuple[str, Outcome] | None:
     try:
-        rows = json.loads(path.read_bytes())["outcomes"]
-        outcomes = {name: Outcome(**row) for name, row in rows.items()}
-    except (OSError, ValueError, LookupError, TypeError, AttributeError, RecursionError):
-        return {}
-    if not all(outcome.is_valid() for outcome in outcomes.values()):
-        return {}
-    return outcomes
-
-
-def replace_file(path: pathlib.Path, text: str) -> bool:
-    """The tests also run without a record, so a failure is only a warning."""
-    partial = path.with_suffix(f".{os.getpid()}.partial")
-    try:
-        path.parent.mkdir(parents=True, exist_ok=True)
-        partial.write_text(text, encoding="ascii")
-        partial.replace(path)
-    except OSError as error:
-        print(f"warning: cannot write {path}, so this run cannot be continued: {error.strerror}")
-        with contextlib.suppress(OSError):
-            path.unlink()  # It may have passes that no longer hold.
-        return False
-    return True
+        row = json.loads(path.read_bytes())
+        name, outcome = row["name"], Outcome(**row["outcome"])
+    except (OSError, ValueError, LookupError, TypeError, RecursionError):
+        return None
+    return (name, outcome) if isinstance(name, str) and outcome.is_valid() else None
 
 
 def recent_files() -> list[pathlib.Path]:
@@ -74,71 +55,67 @@ def recent_files() -> list[pathlib.Path]:
     return paths[-FILES_MAX:]
 
 
-def random_seed(tree: Tree, again: bool) -> int:
-    """The seed that an earlier run drew for this tree, or else a new seed."""
-    path = DIRECTORY / f"{tree.digest}.seed"
-    seed = secrets.randbits(32)
-    if not again:
-        with contextlib.suppress(OSError, ValueError):
-            seed = int(path.read_bytes()) % 2**32
-    replace_file(path, f"{seed}\n")
-    return seed
-
-
 class Record:
-    """The outcomes on one tree, by names such as "e2e_web (asan)" and "ci: lint"."""
+    """The outcomes that hold for one tree, by names such as "e2e_web (asan)" for a test and "ci: lint" for a command."""
 
-    def __init__(self, tree: Tree, again: bool) -> None:
-        """again: discards the earlier outcomes. Their seconds still order the tests."""
+    def __init__(self, tree: Tree, pages: Mapping[str, Sequence[str]], again: bool) -> None:
+        """pages: by test. again: ignores the earlier outcomes. Their seconds still order the tests."""
         self.tree = tree
-        # Tests read SKEP_ variables. SKEP_BASE matters only to --plan.
-        variables = sorted(item for item in os.environ.items()
-                           if item[0].startswith("SKEP_") and item[0] != "SKEP_BASE")
-        conditions = ascii((tree.digest, os.geteuid(), variables))
-        self._path = DIRECTORY / f"{hashlib.sha256(conditions.encode()).hexdigest()}.json"
-        self._is_writable = True
-        self.seconds = {name: outcome.seconds  # of the latest pass on any tree
-                        for path in recent_files()
-                        for name, outcome in read_outcomes(path).items() if outcome.passed}
-        self._outcomes: dict[str, Outcome] = {}
-        if not again:
-            self._outcomes = read_outcomes(self._path)
-        self._save()
+        self._pages = pages
+        self._conditions = (os.uname().machine, os.geteuid(), sorted(item for item in os.environ.items() if item[0].startswith("SKEP_")))
+        self._has_warned = False
+        rows = {path: row for path in recent_files() if (row := read_outcome(path))}
+        self.seconds = {name: outcome.seconds for name, outcome in rows.values() if outcome.passed}  # of the latest pass on any tree
+        self._outcomes = {} if again else {path: outcome for path, (_, outcome) in rows.items()}
+
+    def find(self, name: str) -> Outcome | None:
+        return self._outcomes.get(self._path(name))
 
     def find_pass(self, name: str) -> Outcome | None:
-        outcome = self._outcomes.get(name)
-        if outcome is None or not outcome.passed:
-            return None
-        return outcome
-
-    def failures(self) -> list[str]:
-        return [name for name, outcome in self._outcomes.items() if not outcome.passed]
+        outcome = self.find(name)
+        return outcome if outcome and outcome.passed else None
 
     def add(self, outcomes: Mapping[str, Outcome]) -> None:
-        """After an edit of the tree, an outcome belongs to no known tree, and is dropped."""
-        if self.tree.edited_file():
-            return
+        """After an edit of a file that a test depends on, its outcome belongs to no known tree, and is dropped."""
+        edited = self.tree.edited_files()
         for name, outcome in outcomes.items():
-            earlier = self._outcomes.get(name)
+            if any(self.tree.depends_on(path, self._reads(name)) for path in edited):
+                continue
+            earlier = self.find(name)
             if earlier and earlier.committed_tree == outcome.committed_tree:
                 outcome.flaky = earlier.flaky or not earlier.passed
-            self._outcomes[name] = outcome
-        self._save()
+            self._save(name, outcome)
 
-    def withdraw(self, names: Iterable[str]) -> None:
-        """Removes the passes of these names, but not the failure before a flaky pass."""
-        for name in names:
-            outcome = self.find_pass(name)
-            if outcome is None:
-                continue
-            if outcome.flaky:
-                outcome.passed = False
-            else:
-                del self._outcomes[name]
-        self._save()
+    def withdraw(self, name: str) -> None:
+        """Removes a pass, but not the failure before a flaky pass."""
+        outcome = self.find(name)
+        if outcome and (outcome.flaky or not outcome.passed):
+            self._save(name, dataclasses.replace(outcome, passed=False))
+        else:
+            self._outcomes.pop(self._path(name), None)
+            with contextlib.suppress(OSError):
+                self._path(name).unlink()
 
-    def _save(self) -> None:
-        if self._is_writable:
-            rows = {name: vars(outcome) for name, outcome in self._outcomes.items()}
-            text = json.dumps({"tree": self.tree.digest, "outcomes": rows})
-            self._is_writable = replace_file(self._path, text)
+    def _reads(self, name: str) -> list[str]:
+        """A command, such as lint, may read any file."""
+        if ": " in name:
+            return ["*"]
+        test = name.partition(" ")[0]
+        return [*self._pages.get(test, ()), *([theme_file(test)] if test.startswith("e2e_") else [])]
+
+    def _path(self, name: str) -> pathlib.Path:
+        key = ascii((name, self.tree.digest(self._reads(name)), self._conditions))
+        return DIRECTORY / f"{hashlib.sha256(key.encode()).hexdigest()}.json"
+
+    def _save(self, name: str, outcome: Outcome) -> None:
+        """The tests also run without a record, so a failure is only a warning."""
+        path = self._path(name)
+        self._outcomes[path] = outcome
+        try:
+            DIRECTORY.mkdir(parents=True, exist_ok=True)
+            path.unlink(missing_ok=True)  # It may belong to root, and have a pass that no longer holds.
+            path.write_text(json.dumps({"name": name, "outcome": vars(outcome)}), encoding="ascii")
+        except OSError as error:
+            if not self._has_warned:
+                print(f"warning: cannot write to {DIRECTORY}, so this run cannot be continued: {error.strerror}")
+            self._has_warned = True

@@ -20,9 +20,10 @@ import record
 import session
 import skips
 import tiers
+import tree
 from tiers import Test
 
-TIERS = tiers.parse("""
+TIERS, _ = tiers.parse("""
 [quick]
 about = ""
 release = ["@unit", "!slow_*"]
@@ -30,28 +31,27 @@ release = ["@unit", "!slow_*"]
 about = ""
 release = ["@unit", "@component+sandbox"]
 asan = ["e2e_web"]
-[vm]
+[platforms.vm]
 about = ""
-directories = ["agent/cell"]
 release = ["vm"]
-[chaos]
+[full]
 about = ""
-directories = ["scheduler", "agent"]
-[rest]
+release = ["e2e_*"]
+[search]
 about = ""
-rest = true
-release = ["*"]
+release = ["arena"]
 """)
 WEB = Test("e2e_web", ("e2e", "sandbox"))
 TESTS = [Test("arena", ("unit",)), Test("slow_one", ("unit",)), Test("cell", ("component", "sandbox")), WEB, Test("vm")]
 
 
-def new_session(retries=False, only=None):
+def new_session(retries=False, only=()):
     """A session whose record stays empty."""
     empty = mock.create_autospec(record.Record, instance=True, seconds={}, tree=mock.Mock())
     empty.find_pass.return_value = None
-    empty.failures.return_value = []
-    return session.Session(TIERS, empty, retries=retries, only=only)
+    empty.find.return_value = None
+    empty.tree.edited_files.return_value = []
+    return session.Session(TIERS, empty, retries=retries, selection=tiers.Selection(only))
 
 
 class Tiers(unittest.TestCase):
@@ -59,11 +59,14 @@ class Tiers(unittest.TestCase):
         return list(tiers.problems(TIERS, {"release": tests, "asan": tests}))
 
     def test_a_test_belongs_to_the_first_tier_that_selects_it(self):
-        self.assertEqual([tiers.tier_of(TIERS, "release", test).name for test in TESTS], ["quick", "ci", "ci", "rest", "vm"])
+        self.assertEqual([tiers.tier_of(TIERS, "release", test).name for test in TESTS], ["quick", "ci", "ci", "full", "vm"])
         self.assertEqual(self.problems(), [])
 
-    def test_a_test_without_a_tier_is_refused_though_the_rest_would_run_it(self):
-        self.assertEqual(self.problems([*TESTS, Test("e2e_new", ("e2e", "sandbox"))]), ["tests/tiers.toml: the test e2e_new has no tier"])
+    def test_the_search_takes_tests_of_any_tier(self):
+        self.assertEqual(tiers.members(TIERS, TIERS["search"], "release", TESTS), TESTS[:1])
+
+    def test_a_test_without_a_tier_is_refused(self):
+        self.assertEqual(self.problems([*TESTS, Test("new")]), ["tests/tiers.toml: the test new has no tier"])
 
     def test_a_pattern_that_matches_nothing_is_refused(self):
         self.assertEqual(self.problems(TESTS[:-1]), ["tests/tiers.toml: [vm]: vm matches no test of the preset release"])
@@ -72,19 +75,13 @@ class Tiers(unittest.TestCase):
         with self.assertRaisesRegex(SystemExit, r"\[quick\].*relaese"):
             tiers.parse('[quick]\nabout = ""\nrelaese = []\n')
 
+    def test_a_missing_test_or_page_is_refused(self):
+        self.assertEqual(list(tiers.page_problems({"arena": ["*.md", "b.md"], "gone": ["a.md"]}, TESTS, ["a.md"])),
+                         ["tests/tiers.toml: [pages]: there is no b.md", "tests/tiers.toml: [pages]: there is no test gone"])
 
-class Suites(unittest.TestCase):
-    FILES = ["agent/cell/plan.c", "scheduler/main.c", "cli/main.c"]
-
-    def test_a_change_touches_the_suite_of_the_nearest_directory(self):
-        self.assertEqual(tiers.touched_suites(TIERS, ["agent/cell/sentry/new.c"]), ["vm"])
-        self.assertEqual(tiers.touched_suites(TIERS, ["agent/cell.c", "scheduler/new.c"]), ["chaos"])
-        self.assertEqual(tiers.touched_suites(TIERS, self.FILES), ["vm", "chaos"])
-        self.assertEqual(tiers.touched_suites(TIERS, ["cli/main.c"]), [])
-
-    def test_each_directory_of_the_product_needs_a_suite(self):
-        self.assertEqual(list(tiers.directory_problems(TIERS, self.FILES, lambda name: name != "agent")),
-                         ["tests/tiers.toml: [chaos]: there is no directory agent", "tests/tiers.toml: the directory cli has no heavy suite"])
+    def test_examples_and_notes_beside_code_are_no_pages(self):
+        self.assertEqual([tree.is_page(path) for path in ("CHANGELOG.md", "docs/README.md", "docs/examples/hello/README.md", "a/README.md", "docs/site.css")],
+                         [True, True, False, False, False])
 
 
 class Skips(unittest.TestCase):
@@ -129,7 +126,7 @@ class Retries(unittest.TestCase):
         with mock.patch("presets.run_tests", side_effect=[first, second]), contextlib.redirect_stdout(printed):
             run = new_session(retries=retries)
             run.test("asan", [test])
-            return run.finish(), [line for line in printed.getvalue().splitlines() if "SKEP_NEW_SEED" not in line][-3:-1]
+            return run.finish(), printed.getvalue().splitlines()[-3:-1]
 
     def test_a_theme_that_passes_alone_is_named_as_flaky(self):
         self.assertEqual(self.summary(), (0, ["FLAKY: e2e_web (asan)", "1 passed, 0 failed, 0 skipped"]))
@@ -155,10 +152,10 @@ class EmptyTiers(unittest.TestCase):
         return not run.failed
 
     def test_a_tier_whose_tests_are_missing_fails(self):
-        self.assertFalse(self.passes(only=None))
+        self.assertFalse(self.passes(only=()))
 
     def test_only_may_leave_a_tier_empty(self):
-        self.assertTrue(self.passes(only="arena"))
+        self.assertTrue(self.passes(only=["arena"]))
 
 
 class Order(unittest.TestCase):
@@ -232,22 +229,27 @@ class Interrupts(unittest.TestCase):
 
 class Project(unittest.TestCase):
     """The whole runner, with the real CMake and ctest, in a project whose checks are shell scripts in build/.
-    The tier quick has the command `style` and the tests a, b and c, which run in that order. The tier ci has d, and the suite heavy has e."""
+    The tier quick has the command `style` and the tests a, b and c, which run in that order. The tier ci has d, and full has e2e_e and e2e_f.
+    The tier platforms has the parts one and two."""
 
     ALL = ["style", "a", "b", "c"]
+    FULL = [*ALL, "d", "e2e_e", "e2e_f"]
     FILES = {
         ".gitignore": "/build/\n",
         "manual.md": "text\n",
+        "CHANGELOG.md": "",
         "engine/main.c": "",
+        "tests/integration/e2e/e_test.py": "",
+        "tests/integration/e2e/f_test.py": "",
         "tests/skips.txt": "b:* | test -e build/lacks | this machine lacks something\n",
-        "deploy/install-deps.sh": "#!/bin/sh\n",
+        "deploy/install-deps.sh": '#!/bin/sh\necho "$*" >>build/installed\n[ ! -e "build/no$1" ]\n',
         "check": '#!/bin/sh\necho "$1 $SKEP_NEW_SEED" >>build/ran\n[ ! -e "build/$1" ] || . "build/$1"\n',
         "CMakeLists.txt": """
             cmake_minimum_required(VERSION 3.25)
             project(sample NONE)
             enable_testing()
             set(timeout 100)
-            foreach(name a b c d e)
+            foreach(name a b c d e2e_e e2e_f g new)
               add_test(NAME ${name} COMMAND ./check ${name} WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
               math(EXPR timeout "${timeout} - 1")
               set_tests_properties(${name} PROPERTIES TIMEOUT ${timeout} RESOURCE_LOCK one)
@@ -261,7 +263,11 @@ class Project(unittest.TestCase):
         "tests/tiers.toml": """
             quick = {about = "", release = ["a", "b", "c"], commands.style = "./check style"}
             ci = {about = "", release = ["d"]}
-            heavy = {about = "", release = ["e"], directories = ["engine"]}
+            platforms.one = {about = "", release = ["g"], install = ["--one"]}
+            platforms.two = {about = "", commands.h = "./check h", install = ["--two"]}
+            full = {about = "", release = ["*", "!new"], install = ["--more"]}
+            search = {about = "", release = ["a", "new"]}
+            pages.c = ["manual.*"]
             """,
         # The sample needs no root, so the runner must not ask for it.
         "tests/run.sh": f"""#!/bin/sh
@@ -336,27 +342,53 @@ class Continuing(Project):
         self.assert_ends(0, "An earlier run gave 4 of the passes. To run everything again, add --again.", "4 passed, 0 failed, 0 skipped",
                          "4 of 4 passed on this tree")
 
-    def test_a_killed_full_run_continues_with_its_seed(self):
+    def test_a_killed_full_run_continues(self):
         self.interrupt_in_c("tests/run.sh --full", lambda pid: os.kill(pid, signal.SIGKILL))
-        drawn = self.seeds
-        self.assertEqual((self.ran("tests/run.sh --full heavy"), self.seeds), (["e"], drawn))
-        self.assertEqual((self.ran("tests/run.sh --full"), self.seeds), (["c", "d"], drawn))
-        self.assert_ends(0, "6 of 6 passed on this tree")
-        self.assertEqual(self.ran("tests/run.sh --full heavy --again"), ["e"])
-        self.assertNotEqual(self.seeds, drawn)
+        self.assertCountEqual(self.ran("tests/run.sh --full --only e2e_e d"), ["e2e_e", "d"])
+        self.assertIn("--more", (self.root / "build/installed").read_text().splitlines()[-1])
+        self.assertEqual(self.ran("tests/run.sh --full --only e2e_e --again"), ["e2e_e"])
+        self.assertEqual((self.ran("tests/run.sh --full"), self.seeds), (["c", "e2e_f"], {"1"}))
+        self.assert_ends(0, "7 of 7 passed on this tree")
 
-    def test_another_seed_or_page_runs_everything_and_the_longest_test_first(self):
+    def test_another_seed_or_source_runs_everything_and_the_longest_test_first(self):
         self.ran()
-        [path] = self.root.glob("build/passes/*.json")
-        stored = json.loads(path.read_text())
-        stored["outcomes"]["c (release)"]["seconds"] = 500
-        path.write_text(json.dumps(stored))
+        [path] = [path for path in self.root.glob("build/passes/*") if "c (release)" in path.read_text()]
+        path.write_text(re.sub(r'"seconds": \d+', '"seconds": 500', path.read_text()))
         ran = self.ran(SKEP_NEW_SEED="7")
         self.assertEqual((ran[:2], len(ran), self.seeds), (["style", "c"], 4, {"7"}))
-        self.write("manual.md", "other text\n")
+        self.write("engine/main.c", "changed")
         self.assertCountEqual(self.ran(), self.ALL)
-        self.write("manual.md", "text\n")
+        self.write("engine/main.c", "")
         self.assertEqual(self.ran(), [])
+
+    def test_a_page_or_a_theme_repeats_only_the_commands_and_its_readers(self):
+        self.ran("tests/run.sh --full")
+        self.write("CHANGELOG.md", "news")
+        self.write("tests/tiers.toml", self.FILES["tests/tiers.toml"] + "# a comment")
+        self.assertEqual(self.ran("tests/run.sh --full"), ["style"])
+        self.write("manual.md", "other text")
+        self.write("tests/integration/e2e/e_test.py", "changed")
+        self.assertEqual(self.ran("tests/run.sh --full"), ["style", "c", "e2e_e"])
+        self.assert_ends(0, "7 of 7 passed on this tree")
+
+    def test_a_theme_that_another_imports_repeats_that_too(self):
+        self.write("tests/integration/e2e/f_test.py", "import e_test")
+        self.ran("tests/run.sh --full --only e2e_f")
+        self.write("tests/integration/e2e/e_test.py", "changed")
+        self.assertEqual(self.ran("tests/run.sh --full --only e2e_f"), ["e2e_f"])
+
+    def test_shards_run_each_check_once_and_their_records_merge(self):
+        first = self.ran("tests/run.sh --full --shard 1/2")
+        self.assert_ends(0, f"{len(first)} of {len(first)} passed on this tree, in shard 1/2")
+        (self.root / "build/passes").rename(self.root / "build/elsewhere")
+        second = self.ran("tests/run.sh --full --shard 2/2")
+        self.assertEqual(self.status, 0)
+        self.assertCountEqual(first + second, self.FULL)
+        shutil.copytree(self.root / "build/elsewhere", self.root / "build/passes", dirs_exist_ok=True)
+        self.assertEqual(self.ran("tests/run.sh --full"), [])
+        self.assert_ends(0, "7 of 7 passed on this tree")
+        for shard in "0/2", "3/2", "1":
+            self.assertEqual((self.ran(f"tests/run.sh --full --shard {shard}"), self.status), ([], 2))
 
     def test_a_commit_repeats_only_the_commands_since_they_may_clone_it(self):
         self.write("engine/main.c", "changed")
@@ -380,12 +412,17 @@ class Continuing(Project):
         self.assertCountEqual(self.ran(), self.ALL)
 
     def test_an_edit_during_the_run_ends_the_recording_even_if_it_is_undone(self):
-        self.write("build/a", "cp -p manual.md build/saved; echo other >manual.md; cp -p build/saved manual.md")
+        self.write("build/a", "cp -p engine/main.c build/saved; echo other >engine/main.c; cp -p build/saved engine/main.c")
         self.ran()
-        self.assert_ends(0, "4 passed, 0 failed, 0 skipped", "manual.md changed during the run, so these results do not hold for this tree")
+        self.assert_ends(0, "4 passed, 0 failed, 0 skipped", "engine/main.c changed during the run, so not all results hold for this tree")
         self.write("build/a", "touch engine/new.c")
         self.assertEqual(self.ran(), ["a", "b", "c"])
-        self.assert_ends(0, "engine/new.c changed during the run, so these results do not hold for this tree")
+        self.assert_ends(0, "engine/new.c changed during the run, so not all results hold for this tree")
+
+    def test_an_edit_of_a_page_during_the_run_loses_only_its_readers(self):
+        self.write("build/a", "touch manual.md")
+        self.ran()
+        self.assertEqual(self.ran(), ["c"])
 
     def test_a_failure_runs_again_and_is_then_flaky(self):
         self.write("build/style", "exit 1")
@@ -424,20 +461,19 @@ class Continuing(Project):
         self.assertEqual(self.status, 1)
 
     def test_a_damaged_record_counts_as_empty(self):
-        self.ran("tests/run.sh --full heavy")
+        command = "tests/run.sh --full --only d"
+        self.ran(command)
         [path] = self.root.glob("build/passes/*.json")
         good = path.read_bytes()
-        self.assertTrue(record.read_outcomes(path))
-        for damaged in (b"", good[:-3], b"\xff" * 9, b"[" * 9999, b"[]", b'{"outcomes": 1}', b'{"outcomes": {"e": 1}}', good.replace(b"true", b'"no"'),
-                        good.replace(b"[]", b"[1]"), good.replace(b"skips", b"skops")):
+        self.assertTrue(record.read_outcome(path))
+        for damaged in (b"", good[:-3], b"\xff" * 9, b"[" * 9999, b"[]", b'{"name": "d", "outcome": 1}', good.replace(b'"d (release)"', b"[]"),
+                        good.replace(b"true", b'"no"'), good.replace(b"[]", b"[1]"), good.replace(b"skips", b"skops")):
             path.write_bytes(damaged)
-            self.assertEqual(record.read_outcomes(path), {}, damaged)
-        for path in self.root.glob("build/passes/*"):
-            path.write_bytes(b"\xff")
-        self.assertEqual(self.ran("tests/run.sh --full heavy"), ["e"])
+            self.assertIsNone(record.read_outcome(path), damaged)
+        self.assertEqual(self.ran(command), ["d"])
         shutil.rmtree(self.root / "build/passes")
         self.write("build/passes", "no directory")
-        self.assertEqual(self.ran("tests/run.sh --full heavy"), ["e"])
+        self.assertEqual(self.ran(command), ["d"])
         self.assert_ends(0, "1 of 1 passed on this tree")
 
 
@@ -452,19 +488,29 @@ class Gate(Project):
         self.assertCountEqual(self.ran(".ci/run"), gate)
         self.assertEqual(self.seeds, seeds)
 
-    def test_the_plan_names_the_suites_that_a_branch_touches(self):
-        self.git("switch", "--create", "topic")
-        self.write("engine/main.c", "changed")
-        self.commit()
-        self.assertEqual(self.ran("tests/run.sh --ci --plan"), [])
-        self.assertIn("since main touch these heavy suites: tests/run.sh --full heavy\n", self.output)
-        self.ran("tests/run.sh --plan", SKEP_BASE="HEAD")
-        self.assertIn("touch no heavy suite", self.output)
-        self.write("engine/untracked.c", "")
-        self.ran("tests/run.sh --plan", SKEP_BASE="HEAD")
-        self.assertIn("--full heavy\n", self.output)
-        self.ran("tests/run.sh --plan", SKEP_BASE="no-such-commit")
-        self.assert_ends(1, "tests/run.sh: git cannot compare the tree with SKEP_BASE=no-such-commit")
+    def test_the_plan_runs_nothing(self):
+        self.assertEqual(self.ran("tests/run.sh --full --plan"), [])
+        self.assert_ends(0, "full: ", "  release: e2e_e e2e_f")
+
+    def test_each_part_of_the_platforms_has_its_own_result(self):
+        self.write("build/no--one", "")
+        self.assertEqual(self.ran("tests/run.sh --platforms"), ["h"])
+        self.assert_ends(1, "one: 0 of 1 passed", "two: 1 of 1 passed", "1 passed, 1 failed, 0 skipped", "1 of 2 passed on this tree")
+        (self.root / "build/no--one").unlink()
+        self.assertEqual(self.ran("tests/run.sh --platforms one"), ["g"])
+        self.assert_ends(0, "one: 1 of 1 passed", "1 passed, 0 failed, 0 skipped", "1 of 1 passed on this tree")
+        self.assertEqual((self.ran("tests/run.sh --platforms full"), self.status), ([], 2))
+
+    def test_the_search_draws_a_seed_and_gives_no_verdict(self):
+        self.write("build/new", "exit 1")
+        self.assertEqual(self.ran("tests/run.sh --search"), ["a", "new"])
+        [seed] = self.seeds
+        self.assert_ends(0, "FOUND: new (release)", f"1 found, which is no verdict on this tree. To repeat the seeds, set SKEP_NEW_SEED={seed}")
+        self.assertCountEqual(self.ran("tests/run.sh --search", SKEP_NEW_SEED=seed), ["a", "new"])
+        self.ran("tests/run.sh --search")
+        self.assertNotEqual(self.seeds, {seed})
+        self.write("build/no--dev", "")
+        self.assertEqual((self.ran("tests/run.sh --search"), self.status), ([], 1))
 
 
 class Leftovers(unittest.TestCase):

@@ -1,9 +1,7 @@
 """One run of tests/run.sh: its steps with their times, and the count of what passed, failed and was skipped."""
 
 import contextlib
-import functools
 import math
-import os
 import re
 import shlex
 import subprocess
@@ -15,8 +13,8 @@ import presets
 import skips
 import tiers
 import tree
-from record import FIXED_SEED, Outcome, Record
-from tiers import Test, Tier
+from record import Outcome, Record
+from tiers import Selection, Test, Tier
 
 SLOWEST_SHOWN = 10
 
@@ -34,15 +32,16 @@ def full_name(preset: str, name: str) -> str:
 
 
 class Session:
-    def __init__(self, all_tiers: Mapping[str, Tier], record: Record, retries: bool, only: str | None) -> None:
-        """retries: as in CI, a failed end-to-end theme runs once more, alone. only: a pattern; other tests and all commands are left out."""
+    def __init__(self, all_tiers: Mapping[str, Tier], record: Record, retries: bool, selection: Selection) -> None:
+        """retries: as in CI, a failed end-to-end theme runs once more, alone."""
         self.tiers = all_tiers
         self.record = record
         self.retries = retries
-        self.only = only
+        self.selection = selection
         self.measured: dict[tuple[str, str], int] = {}  # seconds, by preset and test
         self.times: list[tuple[str, float]] = []
         self.required: set[str] = set()  # the tests and commands of this run, and the steps that failed
+        self.parts: dict[str, set[str]] = {}  # what each part of the tier platforms added to required
         self.passed = 0
         self.passed_earlier = 0  # included in passed
         self.failed: list[str] = []
@@ -69,8 +68,8 @@ class Session:
             self.required.add(name)
         return good
 
-    def install(self, options: Sequence[str]) -> bool:
-        return self.prepare("install packages", lambda: subprocess.run(["deploy/install-deps.sh", *options], check=False).returncode == 0)
+    def install(self, options: Sequence[str], name: str = "install packages") -> bool:
+        return self.prepare(name, lambda: subprocess.run(["deploy/install-deps.sh", *options], check=False).returncode == 0)
 
     def reuse_pass(self, name: str, preset: str = "") -> bool:
         """Counts the pass of an earlier run, if it still holds. name: a command, or a test of the preset."""
@@ -85,7 +84,7 @@ class Session:
         allowed = skips.read_allowed("tests/skips.txt")
         may_skip = all(skips.is_allowed(skip, allowed) for skip in outcome.skips)
         if has_other_commit or not may_skip:
-            self.record.withdraw([name])
+            self.record.withdraw(name)
             return False
         self.passed += 1
         self.passed_earlier += 1
@@ -100,21 +99,24 @@ class Session:
 
     def record_results(self, preset: str, results: presets.Results, unchecked: bool) -> None:
         outcomes = {full_name(preset, name): Outcome(passed=False) for name in results.failed}
-        doubtful = []
         for name, seconds in results.passed.items():
             if results.is_clean_pass(name):
                 skipped = [skip for skip in results.skipped if skip.startswith(f"{name}:")]
                 outcomes[full_name(preset, name)] = Outcome(True, seconds, skipped, unchecked=unchecked)
             else:
-                doubtful.append(full_name(preset, name))
-        if doubtful:
-            self.record.withdraw(doubtful)
+                self.record.withdraw(full_name(preset, name))
         self.record.add(outcomes)
 
     def run_ctest(self, preset: str, tests: Sequence[Test]) -> presets.Results:
         known = self.record.seconds
         seconds = {test.name: known[name] for test in tests if (name := full_name(preset, test.name)) in known}
-        on_verdict = functools.partial(self.record_results, preset, unchecked=True)
+        brief = {test.name for test in tests if {"unit", "fuzz"} & set(test.labels)}
+
+        def on_verdict(result: presets.Results) -> None:
+            """Looking for edits takes longer than most unit tests, so their passes are recorded together, when ctest ends."""
+            if result.failed or not brief.issuperset(result.passed):
+                self.record_results(preset, result, unchecked=True)
+
         results = presets.run_tests(preset, tests, seconds, on_verdict)
         self.record_results(preset, results, unchecked=False)
         return results
@@ -138,16 +140,17 @@ class Session:
     def prepare_preset(self, tier: Tier, preset: str) -> list[Test]:
         """Builds, runs the tier's commands, and returns the tests that can run. Leaves out what has passed on this tree."""
         commands = {}
-        if preset == "release" and self.only is None:
+        if preset == "release":
             named = {f"{tier.name}: {name}": line for name, line in tier.commands.items()}
-            commands = {name: line for name, line in named.items() if not self.reuse_pass(name)}
+            commands = {name: line for name, line in named.items() if self.selection.has_command(name) and not self.reuse_pass(name)}
         tests: list[Test] = []
 
         def build() -> bool:
-            selected = tiers.members(self.tiers, tier, preset, presets.tests_of(preset), self.only)
-            if not selected and preset in tier.patterns and self.only is None:
+            selected = tiers.members(self.tiers, tier, preset, presets.tests_of(preset))
+            if not selected and preset in tier.patterns and not self.selection.patterns:
                 print(f"the tier {tier.name} selects no test in the preset {preset}")
                 return False
+            selected = list(filter(self.selection.has_test, selected))
             tests.extend(test for test in selected if not self.reuse_pass(test.name, preset))
             if len(tests) < len(selected):
                 print(f"{len(selected) - len(tests)} of {len(selected)} tests passed in an earlier run")
@@ -167,7 +170,7 @@ class Session:
 
     def run_preset(self, tier: Tier, preset: str) -> None:
         tests = self.runnable(preset, self.prepare_preset(tier, preset))
-        asan_follows = preset == "release" and self.only is None and "asan" in tier.patterns
+        asan_follows = preset == "release" and not self.selection.patterns and "asan" in tier.patterns
 
         def run() -> bool:
             with presets.building_ahead("asan") if asan_follows else contextlib.nullcontext():
@@ -182,6 +185,13 @@ class Session:
             if preset in tier.patterns or (preset == "release" and tier.commands):
                 self.run_preset(tier, preset)
 
+    def run_part(self, part: Tier) -> None:
+        """Each part installs its own packages, so that one that cannot get them stops no other."""
+        before = set(self.required)
+        if self.install(part.install, f"{part.name}: install packages"):
+            self.run_tier(part)
+        self.parts[part.name] = self.required - before
+
     def recorded_passes(self) -> dict[str, Outcome]:
         """Of the tests and commands of this run."""
         outcomes = {name: self.record.find_pass(name) for name in self.required}
@@ -191,20 +201,17 @@ class Session:
         """Includes the leftovers of an earlier run that this run did not see."""
         names = set(self.flaky)
         names.update(name for name, outcome in self.recorded_passes().items() if outcome.flaky)
-        for name in self.record.failures():
-            if name.startswith(presets.LEFT_BEHIND) and name not in self.failed:
-                names.add(name)
+        leftovers = (full_name(preset, presets.LEFT_BEHIND) for preset in tiers.PRESETS)
+        names.update(name for name in leftovers if self.record.find(name) and name not in self.failed)
         return sorted(names)
 
     def state_of_the_tree(self) -> str:
-        if path := self.record.tree.edited_file():
-            return f"{path} changed during the run, so these results do not hold for this tree"
-        return f"{len(self.recorded_passes())} of {len(self.required)} passed on this tree"
+        if paths := self.record.tree.edited_files():
+            return f"{paths[0]} changed during the run, so not all results hold for this tree"
+        shard = f", in shard {self.selection.shard}/{self.selection.shards}" if self.selection.shards > 1 else ""
+        return f"{len(self.recorded_passes())} of {len(self.required)} passed on this tree{shard}"
 
-    def finish(self) -> int:
-        """Prints the summary, and returns the exit status."""
-        if not self.passed and not self.failed:
-            self.failed.append("no test ran")
+    def print_times(self) -> None:
         if self.measured:
             print("\nThe slowest tests, in seconds:")
             for (preset, name), seconds in sorted(self.measured.items(), key=lambda row: -row[1])[:SLOWEST_SHOWN]:
@@ -213,16 +220,33 @@ class Session:
         for name, took in [*self.times, ("total", sum(took for _, took in self.times))]:
             print(f"{took:6.0f}  {name}")
         print()
+
+    def finish_search(self, seed: str) -> int:
+        """Prints the findings. The exit status says only whether the search could run."""
+        if not self.passed and not self.failed:
+            self.failed.append("no test ran")
+        self.print_times()
+        found = [name for name in self.failed if name in self.required and self.record.find(name)]
+        for name in self.failed:
+            print(f"{'FOUND' if name in found else 'FAILED'}: {name}")
+        print(f"{len(found)} found, which is no verdict on this tree. To repeat the seeds, set SKEP_NEW_SEED={seed}")
+        return 0 if found == self.failed else 1
+
+    def finish(self) -> int:
+        """Prints the summary, and returns the exit status."""
+        if not self.passed and not self.failed:
+            self.failed.append("no test ran")
+        self.print_times()
         for word, names in (("SKIPPED", self.skipped), ("FLAKY", self.flaky_names()), ("FAILED", self.failed)):
             for name in names:
                 print(f"{word}: {name}")
-        seed = os.environ.get("SKEP_NEW_SEED", FIXED_SEED)
-        if self.failed and seed != FIXED_SEED:
-            print(f"To repeat the random inputs, set SKEP_NEW_SEED={seed}")
         if unchecked := sum(outcome.unchecked for outcome in self.recorded_passes().values()):
             print(f"An interruption kept {unchecked} of the passed tests from the check for leftovers.")
         if self.passed_earlier:
             print(f"An earlier run gave {self.passed_earlier} of the passes. To run everything again, add --again.")
+        for part, names in self.parts.items():
+            if names:
+                print(f"{part}: {len(names & self.recorded_passes().keys())} of {len(names)} passed")
         print(f"{self.passed} passed, {len(self.failed)} failed, {len(self.skipped)} skipped")
         print(self.state_of_the_tree())
         return 1 if self.failed else 0

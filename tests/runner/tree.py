@@ -1,12 +1,14 @@
-"""The source tree as a test run sees it: its digest, edits during the run, and recent changes."""
+"""The source tree as a test run sees it: the digest of what a test depends on, and edits during the run."""
 
+import fnmatch
 import hashlib
 import os
 import pathlib
+import re
 import subprocess
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
-DEFAULT_BASES = ("origin/main", "main")
+THEMES = "tests/integration/e2e"
 
 
 def list_files() -> list[str]:
@@ -25,74 +27,61 @@ def change_times(paths: Iterable[str]) -> dict[str, int]:
     return times
 
 
+def is_page(path: str) -> bool:
+    return path.endswith(".md") and ("/" not in path or path.startswith("docs/") and not path.startswith("docs/examples/"))
+
+
+def theme_file(test: str) -> str:
+    return f"{THEMES}/{test.removeprefix('e2e_')}_test.py"
+
+
+def unshared_themes(paths: Sequence[str]) -> set[str]:
+    """The files of the end-to-end themes that no other script imports or names."""
+    themes = set(fnmatch.filter(paths, theme_file("*")))
+    for path in paths:
+        if path.startswith("tests/") and path.endswith((".py", ".sh")):
+            names = re.findall(r"\b(\w+)_test\b", pathlib.Path(path).read_text(encoding="utf-8", errors="replace"))
+            themes -= {f"{THEMES}/{name}_test.py" for name in names} - {path}
+    return themes
+
+
 class Tree:
-    """All files that git does not ignore. That includes the manual, which many tests read."""
+    """All files that git does not ignore. Each test depends on all of them, except for the separate files: the pages, the unshared themes and the list
+    of tiers. `reads` has the patterns of the separate files that a test depends on."""
 
     def __init__(self) -> None:
         paths = list_files()
         directories = {str(parent) for path in paths for parent in pathlib.PurePath(path).parents}
         self._files = change_times(paths)
         self._directories = change_times(directories)
-        self._edited: str | None = None
-        digest = hashlib.sha256()
-        for path in self._files:
-            content = hashlib.sha256(pathlib.Path(path).read_bytes()).hexdigest()
-            digest.update(ascii((path, os.access(path, os.X_OK), content)).encode())
-        self.digest = digest.hexdigest()
+        self._edited: set[str] = set()
+        states = {path: (os.access(path, os.X_OK), hashlib.sha256(pathlib.Path(path).read_bytes()).hexdigest()) for path in self._files}
+        separate = {"tests/tiers.toml", *filter(is_page, paths), *unshared_themes(paths)}
+        self._separate = {path: states.pop(path) for path in self._files if path in separate}
+        self._shared_digest = hashlib.sha256(ascii(states).encode()).hexdigest()
 
-    def edited_file(self) -> str | None:
-        """A file that is new since the digest, or was written or removed, even if only briefly."""
-        if self._edited is None:
-            self._edited = self._written_file() or self._added_file()
-        return self._edited
+    def digest(self, reads: Sequence[str]) -> str:
+        own = [(path, self._separate[path]) for pattern in reads for path in fnmatch.filter(self._separate, pattern)]
+        return hashlib.sha256(ascii((self._shared_digest, own)).encode()).hexdigest()
 
-    def _written_file(self) -> str | None:
+    def depends_on(self, path: str, reads: Sequence[str]) -> bool:
+        is_separate = path in self._separate or is_page(path)
+        return not is_separate or any(fnmatch.fnmatchcase(path, pattern) for pattern in reads)
+
+    def edited_files(self) -> list[str]:
+        """The files that are new since the digests, or were written or removed, even if only briefly."""
         now = change_times(self._files)
-        return next((path for path, time in self._files.items() if now.get(path) != time), None)
-
-    def _added_file(self) -> str | None:
+        self._edited.update(path for path, time in self._files.items() if now.get(path) != time)
         now = change_times(self._directories)
-        if now == self._directories:
-            return None
-        self._directories = now
-        return next((path for path in list_files() if path not in self._files), None)
-
-
-def git(*arguments: str) -> list[str] | None:
-    """The lines that git prints, or None if it fails."""
-    try:
-        done = subprocess.run(["git", *arguments], capture_output=True, text=True, check=True)
-    except (FileNotFoundError, subprocess.CalledProcessError):
-        return None
-    return done.stdout.splitlines()
+        if now != self._directories:
+            self._directories = now
+            self._edited.update(path for path in list_files() if path not in self._files)
+        return sorted(self._edited)
 
 
 def committed_tree() -> str:
     """The ID of the files in HEAD. Empty without git."""
-    return "".join(git("rev-parse", "HEAD^{tree}") or [])
-
-
-def changes_since(base: str) -> list[str] | None:
-    """The files that changed since HEAD branched off from the base, committed or not."""
-    fork = git("merge-base", base, "HEAD")
-    if not fork:
-        return None
-    changed = git("diff", "--name-only", "--no-renames", fork[0], "--")
-    added = git("ls-files", "--others", "--exclude-standard")
-    if changed is None or added is None:
-        return None
-    return changed + added
-
-
-def changes() -> tuple[str, list[str]] | None:
-    """The base, and the files that changed since. None if git knows no default base."""
-    if base := os.environ.get("SKEP_BASE"):
-        paths = changes_since(base)
-        if paths is None:
-            raise SystemExit(f"tests/run.sh: git cannot compare the tree with SKEP_BASE={base}")
-        return base, paths
-    for base in DEFAULT_BASES:
-        paths = changes_since(base)
-        if paths is not None:
-            return base, paths
-    return None
+    try:
+        return subprocess.run(["git", "rev-parse", "HEAD^{tree}"], capture_output=True, text=True, check=True).stdout.strip()
+    except (FileNotFoundError, subprocess.CalledProcessError):
+        return ""

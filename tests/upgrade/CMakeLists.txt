@@ -2,8 +2,10 @@
 if(SKEP_SANITIZE)
   return()
 endif()
+# That build downloads its own version of uv, so it comes before the test gives up the network.
 add_test(NAME upgrade_from_release
-  COMMAND ${CMAKE_SOURCE_DIR}/tests/lib/own_network.sh ${Python3_EXECUTABLE} -B -m unittest -v from_release_test
+  COMMAND sh -c "${Python3_EXECUTABLE} -B previous_release.py && exec \"$@\"" sh
+    ${CMAKE_SOURCE_DIR}/tests/lib/own_network.sh ${Python3_EXECUTABLE} -B -m unittest -v from_release_test
   WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})
 set_tests_properties(upgrade_from_release PROPERTIES
   TIMEOUT 3600

@@ -36,7 +36,7 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT SKEP_SANITIZE)
   add_test(NAME sim_found_seeds COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/found_seeds.sh $<TARGET_FILE:skep-sim>)
   set_tests_properties(sim_found_seeds PROPERTIES TIMEOUT 1200 PROCESSORS 2 LABELS "component;sim")
 endif()
-# Fixed seeds find only what is new in the code, so the tier explore draws others. A new seed that finds a fault joins found_seeds.txt.
+# Fixed seeds find only what is new in the code, so `tests/run.sh --search` draws others. A new seed that finds a fault joins found_seeds.txt.
 sim_seeds(sim_new_seeds mix new 100)
 sim_seeds(sim_more_new_seeds mix new 1000)
 sim_seeds(sim_replace_new_seeds replace new 1000)

@@ -84,7 +84,7 @@ class Checkout(unittest.TestCase):
 
     def test_the_tests_and_their_packages_go_to_the_tree(self):
         self.assertEqual(self.run_script("tests/run.sh", "--plan", "--only", "a"), "tree tests/run.sh --plan --only a\n")
-        for option in "--ci", "--full", "--clean", "--examples", "--lint", "--preset=asan":
+        for option in "--ci", "--full", "--platforms", "--search", "--lint", "--preset=asan":
             self.assertEqual(self.run_script("tests/run.sh", option), f"tree --root tests/run.sh {option}\n")
         self.assertEqual(self.run_script("deploy/install-deps.sh", "--dev"), "tree --root deploy/install-deps.sh --dev\n")
 

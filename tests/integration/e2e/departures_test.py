@@ -1,6 +1,6 @@
 """Each way in which a person or a program is let in, and the runbook's command that ends it.
 
-Single sign-on is in sso_test.py, and the logins of release 0.2.0 are in the suite `upgrade`.
+Single sign-on is in sso_test.py, and the logins of release 0.2.0 are in tests/upgrade.
 """
 
 import json
