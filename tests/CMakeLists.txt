@@ -1,3 +1,7 @@
+# Unit tests and corpora have a limit of CPU time, so that a busy machine does not fail them. Their timeout only ends a hang.
+set(SKEP_LIMIT_CPU prlimit --cpu=${SKEP_TEST_TIMEOUT}: --)
+set(SKEP_HANG_TIMEOUT 900)
+
 add_subdirectory(lib)
 add_subdirectory(unit)
 add_subdirectory(component)

@@ -1,5 +1,7 @@
 if(NOT SKEP_FUZZ)
   set_property(DIRECTORY PROPERTY SKEP_TEST_CODE ON)
+  set(CMAKE_TEST_LAUNCHER ${SKEP_LIMIT_CPU})
+  set(SKEP_FUZZ_TIMEOUT ${SKEP_HANG_TIMEOUT})
 endif()
 add_subdirectory(pki)
 add_subdirectory(replica)

@@ -36,17 +36,17 @@ skep_test(cli_web_file_test
 # docs/reference/cli.md is generated from the command table.
 add_executable(cli_reference cli_reference.c)
 target_link_libraries(cli_reference PRIVATE project_options project_warnings skep_cli)
-add_test(NAME cli_reference_doc COMMAND sh -c
+add_test(NAME cli_reference_doc COMMAND ${SKEP_LIMIT_CPU} sh -c
   "\"$0\" | diff - \"$1\" || (echo \"stale; regenerate it: $0 > $1\" && false)"
   $<TARGET_FILE:cli_reference> ${PROJECT_SOURCE_DIR}/docs/reference/cli.md)
-set_tests_properties(cli_reference_doc PROPERTIES LABELS unit)
+set_tests_properties(cli_reference_doc PROPERTIES TIMEOUT ${SKEP_HANG_TIMEOUT} LABELS unit)
 # So is the Python package's table. It is in the repository, since pip installs without a C build.
 add_executable(cli_python_table cli_python_table.c)
 target_link_libraries(cli_python_table PRIVATE project_options project_warnings skep_cli)
-add_test(NAME cli_python_table COMMAND sh -c
+add_test(NAME cli_python_table COMMAND ${SKEP_LIMIT_CPU} sh -c
   "\"$0\" | diff - \"$1\" || (echo \"stale; regenerate it: $0 > $1\" && false)"
   $<TARGET_FILE:cli_python_table> ${PROJECT_SOURCE_DIR}/clients/python/skep/_cli/command_table.py)
-set_tests_properties(cli_python_table PROPERTIES LABELS unit)
+set_tests_properties(cli_python_table PROPERTIES TIMEOUT ${SKEP_HANG_TIMEOUT} LABELS unit)
 
 skep_test(cli_dev_walls_test
   SOURCES dev_walls_test.c ${CMAKE_SOURCE_DIR}/cli/dev/dev_walls.c LINK skep_common)
@@ -61,16 +61,16 @@ skep_test(cli_result_test
     ${CMAKE_SOURCE_DIR}/cli/common/id_lookup.c ${CMAKE_SOURCE_DIR}/cli/client/client_request.c
   LINK skep_config skep_message skep_common PkgConfig::jansson PkgConfig::libuv)
 # Every command pays for the libraries that are loaded with the program.
-add_test(NAME cli_libraries COMMAND sh -c
+add_test(NAME cli_libraries COMMAND ${SKEP_LIMIT_CPU} sh -c
   "all=$(LD_TRACE_LOADED_OBJECTS=1 \"$0\") && echo \"$all\" | grep -q libc.so && ! echo \"$all\" | grep -E 'archive|xml|icu'" $<TARGET_FILE:skep>)
-set_tests_properties(cli_libraries PROPERTIES LABELS unit)
+set_tests_properties(cli_libraries PROPERTIES TIMEOUT ${SKEP_HANG_TIMEOUT} LABELS unit)
 skep_test(cli_health_test
   SOURCES health_test.c
   LINK skep_client)
 # What bash, zsh and fish make of the scripts that complete its words.
 foreach(shell bash zsh fish)
-  add_test(NAME cli_completion_${shell} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/completion.sh $<TARGET_FILE:skep> ${shell})
-  set_tests_properties(cli_completion_${shell} PROPERTIES LABELS unit)
+  add_test(NAME cli_completion_${shell} COMMAND ${SKEP_LIMIT_CPU} ${CMAKE_CURRENT_SOURCE_DIR}/completion.sh $<TARGET_FILE:skep> ${shell})
+  set_tests_properties(cli_completion_${shell} PROPERTIES TIMEOUT ${SKEP_HANG_TIMEOUT} LABELS unit)
 endforeach()
 skep_test(cli_provider_test
   SOURCES provider_test.c ${CMAKE_SOURCE_DIR}/cli/pool/provider.c ${CMAKE_SOURCE_DIR}/cli/pool/provider_process.c
@@ -87,18 +87,17 @@ skep_test(cli_step_images_test SOURCES step_images_test.c LINK skep_cli)
 target_link_options(cli_step_images_test PRIVATE LINKER:--wrap=cli_records_query,--wrap=clock_real,--wrap=space_keep)
 skep_test(cli_step_layer_test SOURCES step_layer_test.c LINK skep_cli)
 skep_test(cli_builder_disk_test SOURCES builder_disk_test.c LINK skep_cli)
-add_test(NAME cli_manifest_namespace_test COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/manifest_namespace_test.py)
-add_test(NAME cli_package_commands_test COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/package_commands_test.py)
-set_tests_properties(cli_manifest_namespace_test cli_package_commands_test PROPERTIES LABELS unit)
+add_test(NAME cli_manifest_namespace_test COMMAND ${SKEP_LIMIT_CPU} ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/manifest_namespace_test.py)
+add_test(NAME cli_package_commands_test COMMAND ${SKEP_LIMIT_CPU} ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/package_commands_test.py)
+set_tests_properties(cli_manifest_namespace_test cli_package_commands_test PROPERTIES TIMEOUT ${SKEP_HANG_TIMEOUT} LABELS unit)
 skep_test(cli_lock_names_test SOURCES lock_names_test.c LINK skep_cli)
 skep_test(cli_weights_test SOURCES weights_test.c LINK skep_cli)
 foreach(part file hosts run workload)
   skep_test(cli_exercise_${part}_test SOURCES exercise_${part}_test.c LINK skep_cli)
 endforeach()
 target_compile_definitions(cli_exercise_file_test PRIVATE SHIPPED="${CMAKE_SOURCE_DIR}/deploy/exercises")
-add_test(NAME cli_hub_model_test COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/hub_model_test.py)
+add_test(NAME cli_hub_model_test COMMAND ${SKEP_LIMIT_CPU} ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/hub_model_test.py)
 add_test(NAME cli_dockerfile_test
-  COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/dockerfile_test.py ${CMAKE_BINARY_DIR}/lib/skep/e2b_dockerfile_utils.whl)
-set_tests_properties(cli_dockerfile_test cli_hub_model_test PROPERTIES LABELS unit)
-add_test(NAME cli_old_gateway_test COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/old_gateway_test.py $<TARGET_FILE:skep>)
-set_tests_properties(cli_old_gateway_test PROPERTIES LABELS unit)
+  COMMAND ${SKEP_LIMIT_CPU} ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/dockerfile_test.py ${CMAKE_BINARY_DIR}/lib/skep/e2b_dockerfile_utils.whl)
+add_test(NAME cli_old_gateway_test COMMAND ${SKEP_LIMIT_CPU} ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/old_gateway_test.py $<TARGET_FILE:skep>)
+set_tests_properties(cli_dockerfile_test cli_hub_model_test cli_old_gateway_test PROPERTIES TIMEOUT ${SKEP_HANG_TIMEOUT} LABELS unit)

@@ -12,5 +12,5 @@ target_compile_definitions(manifest_revisions_test PRIVATE PINNED_DIRECTORY="${C
 add_executable(manifest_reference reference.c)
 target_link_libraries(manifest_reference PRIVATE project_options project_warnings skep_manifest_load)
 set_target_properties(manifest_reference PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
-add_test(NAME manifest_doc COMMAND sh -c "$<TARGET_FILE:manifest_reference> | diff - ${PROJECT_SOURCE_DIR}/docs/reference/manifest.md")
-set_tests_properties(manifest_doc PROPERTIES TIMEOUT ${SKEP_TEST_TIMEOUT} LABELS unit)
+add_test(NAME manifest_doc COMMAND ${SKEP_LIMIT_CPU} sh -c "$<TARGET_FILE:manifest_reference> | diff - ${PROJECT_SOURCE_DIR}/docs/reference/manifest.md")
+set_tests_properties(manifest_doc PROPERTIES TIMEOUT ${SKEP_HANG_TIMEOUT} LABELS unit)

@@ -13,5 +13,5 @@ set_source_files_properties(${CMAKE_SOURCE_DIR}/proto/need.c
 foreach(test roundtrip_test decode_test golden_test need_test)
   skep_test(proto_${test} SOURCES ${test}.c LINK proto_values skep_proto)
 endforeach()
-add_test(NAME proto_generate_test COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/generate_test.py ${PROTOC_C})
-set_tests_properties(proto_generate_test PROPERTIES TIMEOUT ${SKEP_TEST_TIMEOUT} LABELS unit)
+add_test(NAME proto_generate_test COMMAND ${SKEP_LIMIT_CPU} ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/generate_test.py ${PROTOC_C})
+set_tests_properties(proto_generate_test PROPERTIES TIMEOUT ${SKEP_HANG_TIMEOUT} LABELS unit)
