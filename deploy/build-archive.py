@@ -155,6 +155,8 @@ def main() -> None:
     if args.version is not None and not re.fullmatch(r"[0-9][A-Za-z0-9.+~]{0,46}", args.version):
         parser.error("--version: use a digit, then at most 46 letters, digits and the characters .+~")
     os.umask(0o022)
+    # This script starts with the system's Python, since it may be the one that installs the toolchain.
+    os.environ["PATH"] = f"{os.environ.get('SKEP_DEPS_CACHE') or '/var/cache'}/skep-toolchain/bin:{os.environ['PATH']}"
     if debian_release() != "12":
         continue_in_tree(args)
     if args.built is None:

@@ -52,6 +52,7 @@ cd "$root"
 # shellcheck source=deploy/host_system.sh
 . deploy/host_system.sh
 builds_natively || fail "Debian's packages are built on Debian 12 or 13; deploy/build-archive.py makes a release on any system"
+use_toolchain
 if $build; then
     deploy/install-deps.sh --packages
     cmake --preset release

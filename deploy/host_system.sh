@@ -15,9 +15,17 @@ host_architecture() {
     esac
 }
 
-# Whether the machine's own packages can build Skep. Other systems build in deploy/debian-tree.sh.
+# Whether the machine's own libraries can build Skep. Other systems build in deploy/debian-tree.sh.
 builds_natively() {
     [[ "$(os_field ID) $(os_field VERSION_ID)" =~ ^debian\ 1[23]$ ]]
+}
+
+# Where deploy/install-toolchain.sh puts the tools that this machine lacks.
+toolchain=${SKEP_DEPS_CACHE:-/var/cache}/skep-toolchain
+
+# Lets this shell find those tools, also the ones that are installed later.
+use_toolchain() {
+    [[ $PATH == "$toolchain/bin:"* ]] || export PATH=$toolchain/bin:$PATH
 }
 
 # host_has NEED: a program or a shared library.

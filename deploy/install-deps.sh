@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Installs what Skep needs from the packages of Debian 12 or 13. A few packages are unpacked into /var/cache/skep-* instead.
+# If PATH lacks GCC 16, CMake 4.4, Python 3.15 or, with --dev, Node.js 26 or micromamba, these come from conda-forge (deploy/install-toolchain.sh).
 # On any other system it installs them into a private Debian 12 (deploy/debian-tree.sh), and only those of --run on the machine itself.
 # Running it again changes nothing, unless `apt-get update` has found another version of an unpacked package: that is unpacked again.
 #   deploy/install-deps.sh             to build and run
@@ -14,7 +15,7 @@
 #   deploy/install-deps.sh --buildah   also buildah, to compare the images of Dockerfiles
 #   deploy/install-deps.sh --opentelemetry  also OpenTelemetry's Python SDK, to test traces
 #   deploy/install-deps.sh --foreign   also an older glibc and Python, to imitate other distributions
-#   deploy/install-deps.sh --arm64     also a cross compiler, qemu, and Debian for arm64 with two kernels, to build and test for arm64
+#   deploy/install-deps.sh --arm64     also clang, qemu, and Debian for arm64 with two kernels, to build and test for arm64
 #   deploy/install-deps.sh --previous  also what only the previous release needs to build, if anything, to test the upgrade
 #   deploy/install-deps.sh --packages  also to make Debian packages
 #   deploy/install-deps.sh --run       no more than programs that were built elsewhere need
@@ -67,7 +68,7 @@ for option in "$@"; do
     --opentelemetry) with_opentelemetry=true ;;
     --foreign) with_foreign=true ;;
     --arm64) with_arm64=true ;;
-    --previous) ;; # Release 0.2.0 builds with the same packages as this tree.
+    --previous) ;; # Release 0.3.0 builds with the same packages as this tree.
     --packages) with_packaging=true ;;
     --list) only_list=true ;;
     -h | --help)
@@ -84,12 +85,10 @@ done
 architecture=$(host_architecture) || fail "Skep runs on x86-64 and arm64, and this machine is $(uname -m)"
 if [ "$architecture" = amd64 ]; then
     qemu_package=qemu-system-x86
-    cross_packages=(gcc-aarch64-linux-gnu)
     conda_platform=linux-64
     cuda_target=x86_64-linux
 else
     qemu_package=qemu-system-arm
-    cross_packages=()
     conda_platform=linux-aarch64
     cuda_target=sbsa-linux
 fi
@@ -99,15 +98,17 @@ case "$(os_field ID) $(os_field VERSION_ID)" in
 "debian 12")
     release=bookworm
     t64=
+    libgcc_package=libgcc-12-dev
     prometheus_packages=(prometheus)
     llhttp_run_packages=()
     llhttp_packages=()
-    release_dev_packages=(clang-tidy-14 clang-format-14 libpython3.11-testsuite)
+    release_dev_packages=(libpython3.11-testsuite)
     haproxy_libraries=(liblua5.3-0)
     ;;
 "debian 13")
     release=trixie
     t64=t64
+    libgcc_package=libgcc-14-dev
     prometheus_packages=(prometheus promtool)
     llhttp_run_packages=(libllhttp9.2)
     llhttp_packages=(libllhttp-dev)
@@ -139,13 +140,14 @@ library_packages=(
     libnftables-dev libmnl-dev libcjose-dev nettle-dev
 )
 build_packages=(
-    gcc make patch cmake ninja-build pkg-config protobuf-c-compiler "${library_packages[@]}" tzdata valgrind
-    python3 python3-pil python3-pip openssl iproute2 erofs-utils libdeflate-tools
+    binutils make patch ninja-build pkg-config protobuf-c-compiler "${library_packages[@]}" tzdata valgrind
+    python3 python3-pil python3-pip openssl iproute2 procps erofs-utils libdeflate-tools
 )
 packaging_packages=(debhelper git apt-utils gpg gpg-agent)
 dev_packages=(
     "${packaging_packages[@]}"
-    clang lld llvm libclang-rt-dev shellcheck flake8 procps ccache
+    clang-22 clang-tidy-22 clang-format-22 llvm-22 libclang-rt-22-dev lld shellcheck flake8 ccache
+    gcc # for tests that compile inside a cell, which sees only /usr
     softhsm2 libengine-pkcs11-openssl
     nftables faketime strace
     curl jq python3-jsonschema
@@ -178,7 +180,7 @@ packages=("${run_packages[@]}")
 ! $with_examples || packages+=("${examples_packages[@]}")
 ! $with_ec2 || packages+=(awscli)
 ! $with_buildah || packages+=(netavark)
-! $with_arm64 || packages+=("${cross_packages[@]}" qemu-user qemu-system-arm kmod busybox xz-utils)
+! $with_arm64 || packages+=(clang-22 binutils-aarch64-linux-gnu qemu-user qemu-system-arm kmod busybox xz-utils)
 ! $with_packaging || packages+=("${packaging_packages[@]}")
 if $only_list; then
     printf '%s\n' "${packages[@]}" | sort -u
@@ -217,6 +219,12 @@ else
     refresh
     apt install --no-install-recommends "${missing[@]}"
 fi
+
+tools=()
+! $with_build || tools+=(gcc cmake python3)
+! $with_dev || tools+=(node micromamba)
+"$(dirname "${BASH_SOURCE[0]}")/install-toolchain.sh" "${tools[@]}"
+use_toolchain
 
 # ---- Packages that are unpacked, not installed ----
 
@@ -389,7 +397,9 @@ from_npm() {
     need_root "$directory"
     scratch=$(mktemp -d)
     echo "install-deps: installing npm's $1 into $directory"
-    timeout 300 npm install --prefix "$scratch" --no-save --ignore-scripts --no-audit --no-fund --loglevel=error "$1@$2" </dev/null &&
+    # Unlike Debian's Node.js, conda-forge's does not read this machine's certificate authorities.
+    NODE_EXTRA_CA_CERTS=${NODE_EXTRA_CA_CERTS:-$(host_certificates)} \
+        timeout 300 npm install --prefix "$scratch" --no-save --ignore-scripts --no-audit --no-fund --loglevel=error "$1@$2" </dev/null &&
         "${as_root[@]}" rm -rf "$directory.new" &&
         "${as_root[@]}" mkdir "$directory.new" &&
         "${as_root[@]}" cp -r "$scratch/node_modules" "$directory.new" &&
@@ -401,7 +411,7 @@ if $with_trust; then
     unpack "$cache/skep-glewlwyd" finish_glewlwyd glewlwyd glewlwyd-common libjs-jquery libjs-bootstrap4 libjs-popper.js
     from_npm oidc-provider 9
 fi
-! $with_web || from_npm express 4
+! $with_web || from_npm express 5
 
 # Installing these would start servers, or change the machine's firewall tools.
 finish_registry() {
@@ -441,7 +451,7 @@ fi
 
 arm64=$cache/skep-arm64
 arm64_packages=(
-    "${run_packages[@]}" "${library_packages[@]}"
+    "${run_packages[@]}" "${library_packages[@]}" "$libgcc_package"
     base-files base-passwd bash dash coreutils diffutils findutils grep sed mawk tar gzip util-linux mount hostname libc-bin tzdata
     procps iproute2 nftables strace busybox-static kmod openssl curl jq runsc python3-pil
 )
@@ -482,7 +492,7 @@ conda_copy() {
     can_be_root && scratch=$(mktemp -d) || return
     need_root "$target"
     echo "install-deps: installing conda-forge's $1 as $target"
-    CONDA_PKGS_DIRS=$scratch/packages timeout 300 micromamba create -y -q -p "$scratch/env" -c conda-forge "$@" </dev/null &&
+    CONDA_PKGS_DIRS=$scratch/packages timeout 300 micromamba create -y -q -p "$scratch/env" --override-channels -c conda-forge "$@" </dev/null &&
         "${as_root[@]}" rm -rf "$target.new" &&
         "$copy" "$scratch/env" "$target.new" &&
         "${as_root[@]}" mv "$target.new" "$target" || status=$?
@@ -533,7 +543,7 @@ conda_create() {
     echo "install-deps: installing conda-forge's $1 into $directory"
     "${as_root[@]}" rm -rf "$directory"
     "${as_root[@]}" env CONDA_PKGS_DIRS="$directory.packages" timeout 600 "$(command -v micromamba)" \
-        create -y -q -p "$directory" -c conda-forge "$@" </dev/null &&
+        create -y -q -p "$directory" --override-channels -c conda-forge "$@" </dev/null &&
         "${as_root[@]}" touch "$directory/complete" || status=$?
     "${as_root[@]}" rm -rf "$directory.packages"
     return "$status"

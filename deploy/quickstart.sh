@@ -4,7 +4,9 @@
 #
 # Systems other than Debian 12 and 13 build in a private Debian tree (deploy/debian-tree.sh); the programs run on the machine itself.
 #
-# The script uses sudo for missing packages, for that tree and, if you agree, for the cluster's agent. Everything else belongs to you.
+# If the build finds no GCC 16, CMake 4.4 or Python 3.15, they come from conda-forge (deploy/install-toolchain.sh).
+#
+# The script uses sudo for missing packages and tools, for that tree and, if you agree, for the cluster's agent. Everything else belongs to you.
 # --sudo and --no-sudo answer the question about the agent. Without a terminal, the answer is no.
 set -euo pipefail
 
@@ -77,7 +79,7 @@ else
     echo "sandboxes can run here"
 fi
 
-step "Packages"
+step "Packages from Debian, and from conda-forge the build tools that are missing"
 builder=()
 if builds_natively; then
     deploy/install-deps.sh
@@ -88,7 +90,10 @@ fi
 
 step "Build (preset release, into build/release)"
 # Ninja has a target for each directory: all but the tests, which are more than half of the work.
-"${builder[@]}" bash -ec 'cmake --preset release; cmake --build --preset release --target {agent,cli,common,deploy,proto,scheduler,simulations}/all'
+(
+    use_toolchain
+    "${builder[@]}" bash -ec 'cmake --preset release; cmake --build --preset release --target {agent,cli,common,deploy,proto,scheduler,simulations}/all'
+)
 
 step "Start a cluster on this machine"
 if skep dev status >/dev/null 2>&1; then

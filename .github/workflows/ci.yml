@@ -43,12 +43,6 @@ jobs:
             sudo modprobe erofs
           fi
 
-      # Some tests need micromamba, and the tree sees none of the runner's programs.
-      - name: Make the Debian tree, with micromamba
-        run: |
-          "$CONDA/bin/conda" create --yes --quiet --prefix "$RUNNER_TEMP/mamba" --override-channels --channel conda-forge micromamba
-          deploy/debian-tree.sh --root --share "$RUNNER_TEMP/mamba" install "$RUNNER_TEMP/mamba/bin/micromamba" /usr/local/bin
-
       - name: Test
         run: .ci/run
 

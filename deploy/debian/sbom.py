@@ -33,8 +33,8 @@ INCLUDED = "included"
 UV = "lib/skep/uv"  # a copy of its makers' build
 # By the name of each wheel of deploy/wheels.txt: the file that Skep includes, and the wheel's license.
 WHEELS = {"uv": (UV, "LICENSE-MIT"), "e2b_dockerfile_utils": ("lib/skep/e2b_dockerfile_utils.whl", "LICENSE")}
-# Its headers only declare the kernel's interface. A scanner would report every bug of the kernel for it.
-DECLARATIONS_ONLY = {"linux-libc-dev"}
+# Their headers only declare the interface of the kernel, or of the compiler. A scanner would report every bug of those.
+DECLARATIONS_ONLY = {"linux-libc-dev", "libclang-common-22-dev"}
 # The notices only point to these.
 LICENSE_TEXTS = ("GPL-2", "GPL-3", "LGPL-2.1", "LGPL-3")
 HOST = Path("/")  # A cross build has another root, its sysroot.

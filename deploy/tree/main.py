@@ -20,7 +20,8 @@ CHECKOUT = Path(__file__).resolve().parents[2]
 HOME = Path("/var/cache/skep-debian-12")  # deploy/debian-tree.sh looks for the file `complete` there.
 ROOT = HOME / "system/root"  # Only root may enter `system`, since nobody updates the tree's setuid programs.
 CERTIFICATES = "/etc/ssl/host-certificates.crt"
-PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+TOOLCHAIN = "/var/cache/skep-toolchain"  # in the tree; deploy/install-toolchain.sh fills it
+PATH = f"{TOOLCHAIN}/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 INSTALL_BASE = """
     exec >/var/log/bootstrap.log 2>&1
@@ -127,6 +128,7 @@ def main() -> int:
     os.environ["SSL_CERT_FILE"] = options.certificates
     environment = {name: os.environ[name] for name in [*options.keep.split(","), "SUDO_UID"] if name in os.environ}  # git asks for SUDO_UID.
     environment.update(PATH=PATH, HOME="/root", LANG="C.UTF-8", DEBIAN_FRONTEND="noninteractive", PIP_CERT=CERTIFICATES, SSL_CERT_FILE=CERTIFICATES)
+    environment.update(NODE_EXTRA_CA_CERTS=CERTIFICATES, MAMBA_SSL_VERIFY=CERTIFICATES)
     environment.pop("PIP_CONFIG_FILE", None)
     environment.pop("SKEP_OS_RELEASE", None)
     mounts = [CHECKOUT, *options.mount, *options.share]
@@ -141,6 +143,7 @@ def main() -> int:
             print("debian-tree: this container allows no mounts, so the command gets a copy of the checkout, and no /proc", file=sys.stderr)
             copy_checkout()
             environment.pop("CCACHE_DIR", None)
+            environment["LD_ORIGIN_PATH"] = f"{TOOLCHAIN}/cmake/bin"  # Without /proc, CMake would not find its libraries.
         if entry.run(ROOT, mounts, CHECKOUT, User(), environment, ["sh", "-ec", f"exec >&2 </dev/null{PREPARE}", "sh", *options.user.split(":")]) != 0:
             sys.exit(f"debian-tree: could not install the packages; run this again, or remove {HOME} to start over")
 

@@ -11,6 +11,9 @@
 set -euo pipefail
 top=$(realpath "$(dirname "$0")/../..")
 build=$top/build/arm64
+# shellcheck source=deploy/host_system.sh
+. "$top/deploy/host_system.sh"
+use_toolchain
 
 # cross_build TARGET...
 cross_build() {

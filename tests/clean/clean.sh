@@ -10,6 +10,9 @@
 # SUITES="bookworm trixie" says which. Both at once, since half of the time is waiting; what each wrote is shown when it ends.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+# shellcheck source=deploy/host_system.sh
+. deploy/host_system.sh
+use_toolchain
 
 folder=$(mktemp -d /var/tmp/skep-clean.XXXXXX)
 children=()
@@ -22,6 +25,14 @@ leave() {
 trap leave EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM HUP
+
+# A fresh clone, and this machine's way to the indexes from which the toolchain comes.
+clone() {
+    mkdir "$folder/root"
+    git clone --quiet --depth 1 "file://$PWD" "$folder/root/skep"
+    install -D -m 644 "$(host_certificates)" "$folder/root/usr/local/share/ca-certificates/machine.crt"
+    [ ! -f /etc/pip.conf ] || cp --parents /etc/pip.conf "$folder/root"
+}
 
 # What both check in the end.
 # shellcheck disable=SC2016 # for the shell inside
@@ -51,8 +62,7 @@ run)
         test "$(skep call hello --data Ada)" = "hello, Ada"'
     ;;
 build)
-    mkdir "$folder/root"
-    git clone --quiet --depth 1 "file://$PWD" "$folder/root/skep"
+    clone
     options=(--network)
     before=
     if [ -n "${CCACHE_DIR:-}" ]; then
@@ -65,16 +75,14 @@ build)
     command=$before'
         cd /skep
         deploy/quickstart.sh | tee /said
+        grep -q "installing from conda-forge" /said
         grep -qx "hello, world" /said
         PATH=/skep/build/release/bin:$PATH
         skep setting set isolation.interval 0s'
     ;;
 test)
-    mkdir "$folder/root"
-    git clone --quiet --depth 1 "file://$PWD" "$folder/root/skep"
+    clone
     options=(--network)
-    # The clean machine has this machine's settings only for apt, so its pip may reach no index.
-    [ ! -d /var/cache/skep-wheels ] || cp -r --parents /var/cache/skep-wheels "$folder/root"
     answers=
     command='
         apt-get -q update && apt-get -y -q install --no-install-recommends sudo

@@ -23,7 +23,8 @@ kill_at() {
 step_interrupt() {
     kill_at usr/bin/apt-get
     test ! -e "$tree/complete"
-    kill_at usr/bin/cmake
+    kill_at usr/bin/ninja
+    kill_at var/cache/skep-toolchain/gcc
 }
 
 step_quickstart() {

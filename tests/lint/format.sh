@@ -1,15 +1,9 @@
 #!/usr/bin/env bash
-# Layout of the C files, by clang-format 14 and .clang-format.
+# Layout of the C files, by clang-format 22 and .clang-format.
 #   tests/lint/format.sh [FILE...]         names the files that differ (all C files by default)
 #   tests/lint/format.sh --fix [FILE...]   rewrites them
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
-
-# Each version judges differently; that of Debian 12 decides.
-if grep -qx 'VERSION_ID="13"' /etc/os-release; then
-    echo "clang-format: runs on Debian 12 only"
-    exit 0
-fi
 
 fix=false
 if [ "${1:-}" = --fix ]; then
@@ -33,10 +27,10 @@ fi
 
 if $fix; then
     python3 tests/lint/wrap_comments.py "${files[@]}"
-    printf '%s\0' "${files[@]}" | xargs -0 -P 2 -n 16 clang-format-14 -i
+    printf '%s\0' "${files[@]}" | xargs -0 -P 2 -n 16 clang-format-22 -i
     exit 0
 fi
-bad=$(printf '%s\0' "${files[@]}" | xargs -0 clang-format-14 --dry-run 2>&1 |
+bad=$(printf '%s\0' "${files[@]}" | xargs -0 clang-format-22 --dry-run 2>&1 |
     sed -n 's/^\([^ :]*\):[0-9]*:[0-9]*: .*clang-format-violations.*/\1/p' | sort | uniq -c || true)
 if [ -n "$bad" ]; then
     echo "layout differs from .clang-format (places, file); tests/lint/format.sh --fix FILE mends it:" >&2

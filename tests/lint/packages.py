@@ -44,6 +44,8 @@ PEER_TARGETS = re.compile(r"tests/bench/.*/(gearman_peer|queue_rabbitmq)\.c\.o$|
 # Scripts do without them, or are run by hand on a machine that has them; nodes with GPUs have their driver's libraries. Only the
 # workstation from which you install a cluster needs ssh. Without xdg-open, you open the printed address yourself.
 OPTIONAL = {"sudo", "ssh", "micromamba", "node", "npm", "xdg-open", "libcuda.so.1", "libnvidia-ml.so.1"}
+# deploy/install-toolchain.sh installs these.
+OPTIONAL |= {"gcc", "cc", "gcov", "cmake", "ctest"}
 # The base image's scripts download the first if the node lacks it, and write the second into an image.
 # The examples in other languages use the reader's own compilers.
 PROVIDED = {"cli/build/programs": {"mmdebstrap", "/usr/sbin/policy-rc.d"},

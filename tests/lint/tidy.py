@@ -46,7 +46,7 @@ def is_clean(path: str, flags: str, common: str) -> bool:
         if digest_all(headers) == contents:
             known.touch()
             return True
-    found = subprocess.run(["clang-tidy-14", "--quiet", path, "--", "-H", *shlex.split(flags)],
+    found = subprocess.run(["clang-tidy-22", "--quiet", path, "--", "-H", *shlex.split(flags)],
                            stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, check=False)
     print(found.stdout, end="", flush=True)
     if found.returncode == 0 and not found.stdout:
@@ -59,7 +59,7 @@ def is_clean(path: str, flags: str, common: str) -> bool:
 
 
 def main() -> None:
-    common = subprocess.run(["clang-tidy-14", "--version"], stdout=subprocess.PIPE, text=True, check=True).stdout
+    common = subprocess.run(["clang-tidy-22", "--version"], stdout=subprocess.PIPE, text=True, check=True).stdout
     common += digest(".clang-tidy")
     flags: dict[str, set[str]] = {}  # Several targets may compile a file.
     with open(f"{BUILD}/compile_commands.json", encoding="utf-8") as f:

@@ -1,16 +1,13 @@
 #!/usr/bin/env bash
-# clang-tidy 14 with .clang-tidy and clang's own warnings, under the flags of the clang preset. Nothing is built but the generated headers.
+# clang-tidy 22 with .clang-tidy and clang's own warnings, under the flags of the clang preset. Nothing is built but the generated headers.
 #   tests/lint/tidy.sh            the files that differ from the main branch's last commit
 #   tests/lint/tidy.sh --all      all of ours
 #   tests/lint/tidy.sh FILE...    these
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
-
-# Each version judges differently; that of Debian 12 decides.
-if grep -qx 'VERSION_ID="13"' /etc/os-release; then
-    echo "clang-tidy: runs on Debian 12 only"
-    exit 0
-fi
+# shellcheck source=deploy/host_system.sh
+. deploy/host_system.sh
+use_toolchain
 
 cmake --preset clang --log-level=WARNING >/dev/null
 cmake --build --preset clang --target skep_proto_sources >/dev/null

@@ -120,7 +120,7 @@ truncate -s 16G "$folder/disk"
 mke2fs -q -t ext4 "$folder/disk"
 
 cat >"$folder/command" <<EOF
-export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LANG=C.UTF-8
+export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/var/cache/skep-toolchain/bin HOME=/root LANG=C.UTF-8
 ip link set lo up
 cd $(printf %q "$PWD")
 status=0

@@ -60,7 +60,7 @@ class Toolkit(unittest.TestCase):
 
     def errors(self, claims):
         source = PROLOGUE + "".join(f'static_assert({claim}, "{claim}");\n' for claim in claims)
-        done = subprocess.run(["clang", "-xc++", "-std=gnu++20", "-nostdinc++", "-fsyntax-only", "-w", f"-I{ROOT}", f"-I{CACHE}/toolkit/include", "-"],
+        done = subprocess.run(["clang-22", "-xc++", "-std=gnu++20", "-nostdinc++", "-fsyntax-only", "-w", f"-I{ROOT}", f"-I{CACHE}/toolkit/include", "-"],
                               input=source, text=True, capture_output=True, check=False)
         return done.stderr
 

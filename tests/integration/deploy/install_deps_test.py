@@ -9,6 +9,9 @@ import unittest
 SCRIPT = pathlib.Path(__file__).resolve().parents[3] / "deploy/install-deps.sh"
 PIN = re.search(r"^sha256=(.*)", SCRIPT.with_name("fetch-libraft.sh").read_text(), re.M)[1]
 LIBRAFT = "raft_0.15.0.orig.tar.gz"
+# What the tools say of their versions: the oldest that build Skep, and the newest that do not.
+CURRENT = {"gcc": "16.1.0", "cmake": "cmake version 4.4.0", "python3": "Python 3.15.0", "node": "v26.0.0"}
+OLD = {"gcc": "15.2.0", "cmake": "cmake version 4.3.9", "python3": "Python 3.14.8", "node": "v25.9.0"}
 
 # $FAKE/known/PACKAGE is the version in the machine's lists, $FAKE/bookworm/PACKAGE the version in lists of the script's own.
 # A package is a text file with its name and version. Whatever needs root or the network is written to $FAKE/calls.
@@ -18,10 +21,17 @@ FAKES = {
     "sudo": 'echo "sudo $*" >>"$FAKE/calls"; exec "$@"',
     "depmod": 'test -d "$2/lib/modules/$3"',
     "micromamba": """
+        [ "$1" != --version ] || exec echo 2.0.0
         echo "micromamba $*" >>"$FAKE/calls"
         [ ! -e "$FAKE/no-conda" ] && mkdir -p "$5"/{bin,targets/{x86_64,sbsa}-linux/include} && cd "$5" || exit
+        target=$(uname -m)-conda-linux-gnu
+        mkdir -p "lib/gcc/$target/16" "$target/sysroot" && touch "lib/gcc/$target/16"/{libgcc.a,specs}
+        for name in "$target-gcc" cmake python3 node; do
+            install /dev/stdin "bin/$name" <<<$'#!/bin/sh\\necho "99.0 $*"'
+        done
         printf conda | tee bin/{rclone,osv-scanner,ptxas} targets/{x86_64,sbsa}-linux/include/{cuda,nvml}.h libcuda.so.{575,595}.1 >/dev/null
         """,
+    **{tool: f'cat "$FAKE/has/{tool}"' for tool in CURRENT},
     "pip3": 'echo "pip3 $*" >>"$FAKE/calls"; [ ! -e "$FAKE/offline" ] && touch "${!#}/uv.whl"',
     "sha256sum": f'grep -qx pinned && echo "{PIN}  -"',
     "apt-cache": """
@@ -58,11 +68,13 @@ class InstallDeps(unittest.TestCase):
         scratch = tempfile.TemporaryDirectory(prefix="skep-deps-")
         self.addCleanup(scratch.cleanup)
         self.root = pathlib.Path(scratch.name)
-        for name in ("bin", "cache", "known", "bookworm"):
+        for name in ("bin", "cache", "known", "bookworm", "has"):
             (self.root / name).mkdir()
         for name, text in FAKES.items():
             (self.root / "bin" / name).write_text(f"#!/bin/bash\n{text}\n")
             (self.root / "bin" / name).chmod(0o755)
+        for tool, version in CURRENT.items():
+            self.write(f"has/{tool}", version)
         self.write("uid", "1000")
         self.write("machine", "x86_64")
         self.write("os-release", "ID=debian\nVERSION_ID=12\n")
@@ -84,6 +96,7 @@ class InstallDeps(unittest.TestCase):
         done = subprocess.run([SCRIPT, *options], env=env, capture_output=True, text=True, check=False)
         self.assertEqual(done.returncode, code, done.stderr)
         self.calls = (self.root / "calls").read_text()
+        self.said = done.stdout
         return done.stderr
 
     def file(self, package):
@@ -121,6 +134,51 @@ class InstallDeps(unittest.TestCase):
         for words in "download linux-image-arm64", "--platform manylinux2014_aarch64", "cuda-cudart-dev_linux-aarch64", "APT::Architecture=arm64":
             self.assertIn(words, self.calls)
         self.assertNotRegex(self.calls, "x86|amd64|linux-64")
+
+    def toolchain(self):
+        """The tools that conda-forge has supplied completely."""
+        return [tool for tool in CURRENT if (self.root / "cache/skep-toolchain/bin" / tool).exists()]
+
+    def test_only_a_tool_that_is_too_old_comes_from_conda_forge_and_only_once(self):
+        self.install("--dev")
+        self.assertNotIn("PATH lacks", self.said)
+        for count, (tool, version) in enumerate(OLD.items(), 1):
+            self.write(f"has/{tool}", version)
+            self.assertEqual(self.install("--dev"), "")
+            self.assertRegex(self.said, rf"PATH lacks {tool} [\d.]+; installing from conda-forge")
+            self.assertEqual(len(re.findall("--override-channels .* -c conda-forge", self.calls)), 1)
+            self.assertEqual(self.toolchain(), list(OLD)[:count])
+        self.install("--dev")
+        self.assertEqual(self.calls, "")
+
+    def test_running_needs_no_tool_and_building_needs_no_node(self):
+        for tool in CURRENT:
+            (self.root / "has" / tool).unlink()
+        self.install("--run")
+        self.assertEqual(self.toolchain(), [])
+        self.install()
+        self.assertEqual(self.toolchain(), ["gcc", "cmake", "python3"])
+
+    def test_conda_forges_gcc_uses_debians_libraries_on_both_architectures(self):
+        self.write("has/gcc", OLD["gcc"])
+        toolchain = self.root / "cache/skep-toolchain"
+        for machine, platform in ("x86_64", "linux-64"), ("aarch64", "linux-aarch64"):
+            self.write("machine", machine)
+            self.install()
+            self.assertIn(f"gcc_impl_{platform}=16", self.calls)
+            self.assertEqual(subprocess.check_output([toolchain / "bin/cc", "a.c"], text=True), "99.0 --sysroot=/ a.c\n")
+            self.assertIn(f"-rpath,{toolchain}/gcc/lib", subprocess.check_output([toolchain / "bin/gcc", "-fsanitize=address"], text=True))
+            self.assertEqual(list(toolchain.rglob("specs")), [])
+            (toolchain / "bin/gcc").unlink()  # as after an interruption
+
+    def test_a_failed_download_of_a_tool_is_an_error_and_is_tried_again(self):
+        self.write("has/cmake", OLD["cmake"])
+        self.write("no-conda", "")
+        self.assertIn("put cmake 4.4 or later on PATH", self.install(code=1))
+        self.assertEqual(self.toolchain(), [])
+        (self.root / "no-conda").unlink()
+        self.install()
+        self.assertEqual(self.toolchain(), ["cmake"])
 
     def test_another_architecture_is_refused(self):
         self.write("machine", "riscv64")

@@ -88,6 +88,15 @@ class Checkout(unittest.TestCase):
             self.assertEqual(self.run_script("tests/run.sh", option), f"tree --root tests/run.sh {option}\n")
         self.assertEqual(self.run_script("deploy/install-deps.sh", "--dev"), "tree --root deploy/install-deps.sh --dev\n")
 
+    def test_the_tests_start_with_the_python_that_was_just_installed(self):
+        self.write("os-release", "ID=debian\nVERSION_ID=12\n")
+        self.fake("bin/python3", "exit 1")
+        self.fake("new/python3", '[ "$1" = -c ] || echo "new $*"')
+        self.fake("deploy/install-deps.sh", "echo installing; mkdir -p cache/skep-toolchain; cp -r new cache/skep-toolchain/bin")
+        command = ["env", f"SKEP_DEPS_CACHE={self.root}/cache", "tests/run.sh"]
+        self.assertEqual(self.run_script(*command), "installing\nnew -B tests/runner/main.py\n")
+        self.assertEqual(self.run_script(*command), "new -B tests/runner/main.py\n")
+
     def test_only_what_is_missing_is_installed(self):
         self.fake("bin/ldconfig", r'printf "\t%s (libc6,x86-64) => /lib\n" libssl.so.3 $(cat installed)')
         self.write("installed", "")

@@ -196,6 +196,7 @@ class Sudo(unittest.TestCase):
         """The script's own steps are replaced by programs that print their arguments."""
         tree = Path(self.cluster.home)
         shell(f"""cd "$1"; mkdir -p deploy build/release/bin; cp "$2"/deploy/quickstart.sh "$2"/deploy/check-sandbox.sh "$2"/deploy/host_system.sh deploy
+            echo 'use_toolchain() {{ :; }}' >>deploy/host_system.sh
             for program in deploy/install-deps.sh build/release/bin/cmake build/release/bin/skep; do
                 printf '#!/bin/sh\\necho "<$*>"; [ "$2" != status ]\\n' >$program; chmod +x $program
             done; chown -R {USER} .""", tree, SOURCE)
