@@ -11,5 +11,7 @@ if ! builds_natively; then
     [[ " $* " =~ \ --(c|f|l|plat|pr|se) ]] && as_root=(--root) || as_root=()
     exec deploy/debian-tree.sh "${as_root[@]}" tests/run.sh "$@"
 fi
-command -v python3 >/dev/null || deploy/install-deps.sh
+use_toolchain
+python3 -c 'import sys; sys.exit(sys.version_info < (3, 15))' 2>/dev/null || deploy/install-deps.sh
+hash -r
 exec python3 -B tests/runner/main.py "$@"
