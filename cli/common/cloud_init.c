@@ -2,9 +2,9 @@
 
 #include "cli/common/cli.h"
 #include "cli/common/programs.h"
+#include "common/base64.h"
 #include "common/fault_kind.h"
 
-#include <openssl/evp.h>
 #include <string.h>
 
 /* With the token, the script must fit the 16 KiB that EC2 allows for user data. */
@@ -51,10 +51,10 @@ static struct status armor(struct bytes key, struct buffer *out)
 {
     TRY(buffer_printf(out, KEY_BEGIN "\n\n"));
     for (size_t at = 0; at < key.size; at += ARMOR_LINE_BYTES) {
-        unsigned char line[ARMOR_LINE_BYTES / 3 * 4 + 1];
+        char line[BASE64_TEXT_BYTES(ARMOR_LINE_BYTES)];
         const size_t size = key.size - at < ARMOR_LINE_BYTES ? key.size - at : ARMOR_LINE_BYTES;
-        (void)EVP_EncodeBlock(line, key.data + at, (int)size);
-        TRY(buffer_printf(out, "%s\n", (const char *)line));
+        (void)base64_format(bytes_of(key.data + at, size), BASE64_STANDARD, line);
+        TRY(buffer_printf(out, "%s\n", line));
     }
     return buffer_printf(out, KEY_END "\n");
 }

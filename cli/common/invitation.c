@@ -56,15 +56,10 @@ struct status invitation_format(const struct invitation *v, struct buffer *out)
     TRY(digest_of(&fields, 1, &checksum));
     memcpy(raw + fields.size, checksum.v, CHECKSUM_BYTES);
     TRY(buffer_append(out, INVITATION_PREFIX, strlen(INVITATION_PREFIX)));
-    const size_t start = out->size;
-    TRY(base64_encode(bytes_of(raw, fields.size + CHECKSUM_BYTES), out));
-    while (out->data[out->size - 1] == '=') {
-        out->size--;
-    }
-    for (uint8_t *at = out->data + start; at < out->data + out->size; at++) {
-        *at = *at == '+' ? '-' : *at == '/' ? '_' : *at;
-    }
-    return buffer_append(out, "", 1);
+    const struct bytes all = bytes_of(raw, fields.size + CHECKSUM_BYTES);
+    TRY(buffer_reserve(out, BASE64_TEXT_BYTES(all.size)));
+    out->size += base64_format(all, BASE64_URL, (char *)out->data + out->size) + 1;
+    return status_ok();
 }
 
 static struct status fields_take(struct bytes raw, struct invitation *out, struct errmsg *msg)

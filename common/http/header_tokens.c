@@ -69,7 +69,7 @@ static bool has_basic_token(struct bytes text)
     size_t count = 0, size = 0;
     for (; at < text.size && count < BASIC_DIGITS_MAX; at++) {
         const uint8_t byte = text.data[at];
-        if (byte == '=') { /* OpenSSL, which reads the login, takes padding for zeros anywhere. */
+        if (byte == '=') { /* The gateway's login takes padding for zeros anywhere. */
             encoded[count++] = 'A';
         } else if (byte != '\0' && strchr(digits, byte) != NULL) {
             encoded[count++] = byte;

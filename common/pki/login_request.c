@@ -1,5 +1,6 @@
 #include "common/pki/login_request.h"
 
+#include "common/base64.h"
 #include "common/hex.h"
 #include "common/mem.h"
 
@@ -42,17 +43,14 @@ struct status login_request_make(const char *base, const char *csr, struct login
                                  struct errmsg *msg)
 {
     uint8_t of_verifier[BYTES];
-    char nonce[LOGIN_HEX_BYTES], challenge[LOGIN_HEX_BYTES];
+    char nonce[LOGIN_HEX_BYTES], challenge[BASE64_TEXT_BYTES(BYTES)];
     TRY(login_secret_draw(out->state, msg));
     TRY(login_secret_draw(out->verifier, msg));
     login_digest(csr != NULL ? csr : out->verifier, nonce);
     sha256(out->verifier, of_verifier);
-    (void)EVP_EncodeBlock((unsigned char *)challenge, of_verifier, BYTES);
-    for (char *c = challenge; *c != '\0'; c++) {
-        *c = (char)(*c == '+' ? '-' : *c == '/' ? '_' : *c);
-    }
-    const int size = snprintf(out->url, sizeof out->url, "%s&state=%s&nonce=%s&code_challenge=%.*s",
-                              base, out->state, nonce, (int)strcspn(challenge, "="), challenge);
+    (void)base64_format(bytes_of(of_verifier, BYTES), BASE64_URL, challenge);
+    const int size = snprintf(out->url, sizeof out->url, "%s&state=%s&nonce=%s&code_challenge=%s",
+                              base, out->state, nonce, challenge);
     return size > 0 && size < LOGIN_URL_BYTES
                ? status_ok()
                : status_fail(msg, STATUS_LIMIT, "the provider's login address is too long");

@@ -13,6 +13,7 @@
  * sized once, so that growing leaves no copy behind.
  *
  * Thread: any; no shared state. */
+#include "common/base64.h"
 #include "common/check.h"
 #include "common/cleanup.h"
 #include "common/mem.h"
@@ -136,23 +137,12 @@ static struct status body_seal(struct buffer *b)
 /* base64url without padding, behind the prefix, as a heap text. */
 static char *text_of(const struct buffer *body)
 {
-    char *text = mem_alloc(TOKEN_PREFIX_BYTES + (body->size + 2) / 3 * 4 + 1);
+    char *text = mem_alloc(TOKEN_PREFIX_BYTES + BASE64_TEXT_BYTES(body->size));
     if (text == NULL) {
         return NULL;
     }
     memcpy(text, token_prefix, TOKEN_PREFIX_BYTES);
-    char *at = text + TOKEN_PREFIX_BYTES;
-    (void)EVP_EncodeBlock((unsigned char *)at, body->data, (int)body->size);
-    for (; *at != '\0'; at++) {
-        if (*at == '+') {
-            *at = '-';
-        } else if (*at == '/') {
-            *at = '_';
-        } else if (*at == '=') {
-            *at = '\0';
-            break;
-        }
-    }
+    (void)base64_format(bytes_of(body->data, body->size), BASE64_URL, text + TOKEN_PREFIX_BYTES);
     return text;
 }
 
@@ -276,11 +266,11 @@ static size_t mark_size(const char *text, size_t size)
                                                                                                : 0;
 }
 
-/* Copies the text without white space into out, as plain base64 with padding after the prefix. */
+/* Copies the text without white space into out. */
 static struct status text_clean(const char *text, size_t size, struct buffer *out,
                                 struct errmsg *msg)
 {
-    TRY(buffer_reserve(out, size + 4));
+    TRY(buffer_reserve(out, size));
     size_t mark = mark_size(text, size);
     for (size_t i = mark; i < size; i++) {
         char c = text[i];
@@ -295,9 +285,6 @@ static struct status text_clean(const char *text, size_t size, struct buffer *ou
                                "the join token holds a character that does not belong there "
                                "(byte 0x%02x at %zu); copy it alone, without quotes",
                                (unsigned char)c, i + 1);
-        }
-        if (!prefix) {
-            c = c == '-' ? '+' : c == '_' ? '/' : c;
         }
         out->data[out->size++] = (uint8_t)c;
     }
@@ -324,25 +311,15 @@ static struct status check_prefix(const struct buffer *clean, struct errmsg *msg
     return status_ok();
 }
 
-/* base64 to bytes, in place of a second text: clean is padded by up to 3 bytes, for which
- * text_clean left room. */
-static struct status body_decode(struct buffer *clean, struct buffer *body, struct errmsg *msg)
+static struct status body_decode(const struct buffer *clean, struct buffer *body,
+                                 struct errmsg *msg)
 {
-    size_t digits = clean->size - TOKEN_PREFIX_BYTES;
-    if (digits == 0 || digits % 4 == 1) {
-        return fail_cut(msg);
-    }
-    size_t size = digits / 4 * 3 + (digits % 4 == 0 ? 0 : digits % 4 - 1);
-    while ((clean->size - TOKEN_PREFIX_BYTES) % 4 != 0) {
-        clean->data[clean->size++] = '=';
-    }
-    size_t padded = clean->size - TOKEN_PREFIX_BYTES;
-    TRY(buffer_reserve(body, padded / 4 * 3));
-    if (EVP_DecodeBlock(body->data, clean->data + TOKEN_PREFIX_BYTES, (int)padded) < 0) {
-        return x509_fail(msg, STATUS_CORRUPT, "the join token is damaged; copy it again");
-    }
-    body->size = size;
-    return status_ok();
+    const struct bytes digits =
+        bytes_of(clean->data + TOKEN_PREFIX_BYTES, clean->size - TOKEN_PREFIX_BYTES);
+    TRY(buffer_reserve(body, digits.size));
+    /* text_clean has let only digits through, so only their number can be wrong. */
+    return digits.size > 0 && base64_decode(digits, body->data, &body->size) ? status_ok()
+                                                                             : fail_cut(msg);
 }
 
 /* Checks version, size and digest; *out covers what is between the head and the digest. */

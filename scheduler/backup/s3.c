@@ -1,5 +1,6 @@
 #include "scheduler/backup/s3.h"
 
+#include "common/base64.h"
 #include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/file.h"
@@ -451,7 +452,7 @@ static struct status checksums_compute(const struct s3 *s, const struct body *bo
     TRY(body_digest(s, body, EVP_md5(), md5, msg));
     digest_format(&digest, out->sha256);
     const int head = snprintf(out->md5_header, sizeof out->md5_header, "Content-MD5: ");
-    (void)EVP_EncodeBlock((unsigned char *)out->md5_header + head, md5, sizeof md5);
+    (void)base64_format(bytes_of(md5, sizeof md5), BASE64_STANDARD, out->md5_header + head);
     return status_ok();
 }
 

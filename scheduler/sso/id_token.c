@@ -1,5 +1,6 @@
 #include "scheduler/sso/id_token.h"
 
+#include "common/base64.h"
 #include "common/mem.h"
 #include "common/units.h"
 
@@ -103,14 +104,12 @@ static bool parts_split(struct bytes text, struct bytes parts[3])
 /* Returns NULL unless the part is a JSON object without repeated keys. */
 static json_t *part_load(struct bytes part)
 {
-    uint8_t *plain = NULL;
+    uint8_t *plain = part.size > 0 ? mem_alloc(part.size) : NULL;
     size_t size = 0;
-    if (part.size == 0 ||
-        !cjose_base64url_decode((const char *)part.data, part.size, &plain, &size, NULL)) {
-        return NULL;
-    }
-    json_auto_t *value = json_loadb((const char *)plain, size, JSON_REJECT_DUPLICATES, NULL);
-    cjose_get_dealloc()(plain);
+    json_auto_t *value = plain != NULL && base64_decode(part, plain, &size)
+                             ? json_loadb((const char *)plain, size, JSON_REJECT_DUPLICATES, NULL)
+                             : NULL;
+    mem_free(plain);
     return json_is_object(value) ? json_incref(value) : NULL;
 }
 

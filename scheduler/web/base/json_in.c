@@ -1,5 +1,6 @@
 #include "scheduler/web/base/json_in.h"
 
+#include "common/base64.h"
 #include "scheduler/web/base/json_out.h"
 
 #include <string.h>
@@ -340,39 +341,6 @@ bool json_in_is(const struct json_in *member, const char *key)
     return bytes_equal(member->key, bytes_of(key, strlen(key)));
 }
 
-#define DIGIT(c)                                                                                   \
-    ((c) >= 'A' && (c) <= 'Z'   ? (c) - 'A'                                                        \
-     : (c) >= 'a' && (c) <= 'z' ? (c) - 'a' + 26                                                   \
-     : (c) >= '0' && (c) <= '9' ? (c) - '0' + 52                                                   \
-     : (c) == '+' || (c) == '-' ? 62                                                               \
-     : (c) == '/' || (c) == '_' ? 63                                                               \
-                                : -1)
-#define DIGITS_4(c) DIGIT(c), DIGIT((c) + 1), DIGIT((c) + 2), DIGIT((c) + 3)
-#define DIGITS_16(c) DIGITS_4(c), DIGITS_4((c) + 4), DIGITS_4((c) + 8), DIGITS_4((c) + 12)
-#define DIGITS_64(c) DIGITS_16(c), DIGITS_16((c) + 16), DIGITS_16((c) + 32), DIGITS_16((c) + 48)
-
-/* -1: no digit. */
-static const int32_t base64_digits[256] = {DIGITS_64(0), DIGITS_64(64), DIGITS_64(128),
-                                           DIGITS_64(192)};
-
-/* Decodes groups of four digits for as long as there are any. Returns how many. */
-static size_t base64_groups_read(struct bytes text, uint8_t *to)
-{
-    size_t count = 0;
-    for (const uint8_t *in = text.data; count < text.size / 4; count++, in += 4, to += 3) {
-        const uint32_t group = (uint32_t)base64_digits[in[0]] << 18 |
-                               (uint32_t)base64_digits[in[1]] << 12 |
-                               (uint32_t)base64_digits[in[2]] << 6 | (uint32_t)base64_digits[in[3]];
-        if (group >> 24 != 0) {
-            break;
-        }
-        to[0] = (uint8_t)(group >> 16);
-        to[1] = (uint8_t)(group >> 8);
-        to[2] = (uint8_t)group;
-    }
-    return count;
-}
-
 struct status json_in_base64(const struct json_in *string, struct arena *a, struct bytes *out,
                              struct errmsg *msg)
 {
@@ -381,35 +349,8 @@ struct status json_in_base64(const struct json_in *string, struct arena *a, stru
     if (data == NULL) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
-    size_t used = 0, digits = 0, padding = 0;
-    uint32_t bits = 0;
-    for (size_t at = 0; at < text.size; at++) {
-        if (digits % 4 == 0) { /* The last byte is left for the code below. */
-            const size_t groups =
-                base64_groups_read(bytes_of(text.data + at, text.size - at - 1), data + used);
-            at += 4 * groups;
-            digits += 4 * groups;
-            used += 3 * groups;
-        }
-        const int32_t digit = base64_digits[text.data[at]];
-        if (digit >= 0 && padding == 0) {
-            bits = (bits << 6 | (uint32_t)digit) & 0xFFFF;
-            if (digits % 4 != 0) {
-                data[used++] = (uint8_t)(bits >> (6 - 2 * (digits % 4)));
-            }
-            digits++;
-        } else if (text.data[at] == '=' && digits % 4 >= 2 && digits % 4 + padding < 4) {
-            padding++;
-        } else if (text.data[at] != '\r' && text.data[at] != '\n') {
-            /* A space is not skipped: it may be a '+' that URL decoding has replaced. */
-            return status_fail(msg, STATUS_INVALID, "invalid base64 at character %zu", at);
-        }
-    }
-    /* Without padding, only the unused bits of the last digit can show that the text was cut. */
-    uint32_t unused = bits & ((1U << (digits % 4 * 6 % 8)) - 1);
-    if (padding > 0 ? digits % 4 + padding != 4 : digits % 4 == 1 || unused != 0) {
-        return status_fail(msg, STATUS_INVALID, "invalid base64: it is cut short");
-    }
+    size_t used = 0;
+    TRY(base64_decode_strict(text, data, &used, msg));
     *out = bytes_of(data, used);
     return status_ok();
 }

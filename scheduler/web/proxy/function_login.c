@@ -1,9 +1,9 @@
 #include "scheduler/web/proxy/function_login.h"
 
+#include "common/base64.h"
 #include "common/mem.h"
 
 #include <openssl/crypto.h>
-#include <openssl/evp.h>
 #include <string.h>
 #include <strings.h>
 
@@ -27,14 +27,32 @@ static const char *credentials_of(const char *value, const char *scheme)
                : NULL;
 }
 
+/* Takes whole groups of the standard alphabet, between blanks. Padding counts as zeros wherever it
+ * stands, as it does for header_tokens_found. `pair` is all zeros before. */
+static bool basic_decode(const char *text, char pair[BASIC_DIGITS_MAX])
+{
+    const char *digits = text + strspn(text, " \t");
+    const size_t count = strcspn(digits, " \t\r\n-_");
+    const char *rest = digits + count;
+    if (strlen(text) > BASIC_DIGITS_MAX || count % 4 != 0 ||
+        rest[strspn(rest, " \t\r\n-")] != '\0') {
+        return false;
+    }
+    uint8_t groups[BASIC_DIGITS_MAX];
+    for (size_t i = 0; i < count; i++) {
+        groups[i] = (uint8_t)(digits[i] == '=' ? 'A' : digits[i]);
+    }
+    size_t size;
+    const bool decoded = base64_decode(bytes_of(groups, count), (uint8_t *)pair, &size);
+    mem_wipe(groups, count);
+    return decoded;
+}
+
 /* The token may also be given as the user name. */
 static bool basic_take(const char *digits, char token[BROWSER_TOKEN_BYTES + 1])
 {
     char pair[BASIC_DIGITS_MAX] = "";
-    const size_t size = strlen(digits);
-    const bool decoded = size <= BASIC_DIGITS_MAX &&
-                         EVP_DecodeBlock((uint8_t *)pair, (const uint8_t *)digits, (int)size) > 0;
-    char *colon = decoded ? strchr(pair, ':') : NULL;
+    char *colon = basic_decode(digits, pair) ? strchr(pair, ':') : NULL;
     if (colon != NULL) {
         *colon = '\0';
     }

@@ -1,7 +1,9 @@
 /* What skep-web reads of a request, and what it writes of others' bytes. The input is taken as a
  * body, as a query, as a condition, and as a text to write. jansson is the second opinion on
  * JSON. */
+#include "common/base64.h"
 #include "common/check.h"
+#include "common/mem.h"
 #include "scheduler/web/api/etags.h"
 #include "scheduler/web/api/log_event_id.h"
 #include "scheduler/web/api/message_json.h"
@@ -39,6 +41,21 @@ static bool string_is(const json_t *value, struct bytes text)
            bytes_equal(bytes_of(json_string_value(value), json_string_length(value)), text);
 }
 
+/* Both decoders stay within their room, and agree on what the strict one takes. */
+static void base64_read(struct bytes text)
+{
+    const size_t room = text.size * 3 / 4;
+    uint8_t *lenient = mem_must(mem_alloc(room > 0 ? room : 1));
+    uint8_t *strict = mem_must(mem_alloc(room > 0 ? room : 1));
+    size_t lenient_size = 0, strict_size = 0;
+    const bool taken = base64_decode(text, lenient, &lenient_size);
+    CHECK(lenient_size <= room);
+    CHECK(!status_is_ok(base64_decode_strict(text, strict, &strict_size, NULL)) ||
+          (taken && bytes_equal(bytes_of(lenient, lenient_size), bytes_of(strict, strict_size))));
+    mem_free(lenient);
+    mem_free(strict);
+}
+
 static void body_read(struct bytes text, struct arena *a)
 {
     struct errmsg msg = {.text = ""};
@@ -51,6 +68,7 @@ static void body_read(struct bytes text, struct arena *a)
               memchr(text.data, 0, text.size) != NULL);
     } else if (v->kind == JSON_IN_STRING) {
         struct bytes data;
+        base64_read(v->text);
         CHECK(string_is(second, v->text) && v->text.data[v->text.size] == 0);
         CHECK(!status_is_ok(json_in_base64(v, a, &data, &msg)) || data.size <= v->text.size);
     } else if (second != NULL) { /* It refuses large numbers, and NUL in keys. */

@@ -41,11 +41,45 @@ static void other_forms_are_read_and_wrong_texts_are_not(void **state)
     assert_false(decodes_to("Z g", "f"));
 }
 
+static void only_the_strict_decoder_refuses_what_may_be_cut(void **state)
+{
+    (void)state;
+    static const char *const rows[][2] = {
+        {"Zg=", "f"}, {"Zg===", "f"}, {"Zh", "f"}, {"Zm9v=", "foo"}, {"====", ""}};
+    uint8_t out[32];
+    size_t size;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        const struct bytes text = bytes_of(rows[i][0], strlen(rows[i][0]));
+        assert_true(decodes_to(rows[i][0], rows[i][1]));
+        assert_int_equal(base64_decode_strict(text, out, &size, NULL).code, STATUS_INVALID);
+    }
+    assert_false(base64_decode(bytes_of("Zm9v=Zm9v\n", 10), out, &size));
+}
+
+static void the_url_form_has_no_padding(void **state)
+{
+    (void)state;
+    static const char *const rows[][3] = {{"", "", ""},
+                                          {"\xfb", "+w==", "-w"},
+                                          {"\xfb\xff", "+/8=", "-_8"},
+                                          {"\xfb\xff\xbf", "+/+/", "-_-_"}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        char text[BASE64_TEXT_BYTES(3)];
+        const struct bytes data = bytes_of(rows[i][0], strlen(rows[i][0]));
+        assert_int_equal(base64_format(data, BASE64_STANDARD, text), strlen(rows[i][1]));
+        assert_string_equal(text, rows[i][1]);
+        assert_int_equal(base64_format(data, BASE64_URL, text), strlen(rows[i][2]));
+        assert_string_equal(text, rows[i][2]);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_vectors_of_the_rfc_go_both_ways),
         cmocka_unit_test(other_forms_are_read_and_wrong_texts_are_not),
+        cmocka_unit_test(only_the_strict_decoder_refuses_what_may_be_cut),
+        cmocka_unit_test(the_url_form_has_no_padding),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

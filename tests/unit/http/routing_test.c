@@ -6,6 +6,7 @@
 #include <openssl/evp.h>
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdio.h>
 #include <string.h>
 
 #include <cmocka.h>
@@ -129,6 +130,24 @@ static void only_a_text_in_the_form_of_a_token_counts(void **state)
     assert_int_equal(way_of("authorization", "Bearer public:default"), LOGIN_NONE);
 }
 
+static void a_basic_login_is_whole_groups_of_the_standard_alphabet(void **state)
+{
+    static const struct {
+        const char *before, *after;
+        enum login_way way;
+    } rows[] = {{"Pz8/", "", LOGIN_BASIC},     {"\tPz8/", " \t", LOGIN_BASIC},
+                {"Pz8/", "====", LOGIN_BASIC}, {"Pz8_", "", LOGIN_NONE},
+                {"Pz8/ ", "", LOGIN_NONE},     {"Pz8/", "AA", LOGIN_NONE},
+                {"Pz8/", "!!!!", LOGIN_NONE}};
+    char digits[256], value[512];
+    (void)state;
+    (void)EVP_EncodeBlock((uint8_t *)digits, (const uint8_t *)":" TOKEN, (int)strlen(":" TOKEN));
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        (void)snprintf(value, sizeof value, "Basic %s%s%s", rows[i].before, digits, rows[i].after);
+        assert_int_equal(way_of("authorization", value), rows[i].way);
+    }
+}
+
 static void a_browser_key_must_match_whole(void **state)
 {
     const char *rest = NULL;
@@ -174,6 +193,7 @@ int main(void)
         cmocka_unit_test(every_spelling_of_a_parent_segment_is_found),
         cmocka_unit_test(no_two_functions_share_a_default_host),
         cmocka_unit_test(only_a_text_in_the_form_of_a_token_counts),
+        cmocka_unit_test(a_basic_login_is_whole_groups_of_the_standard_alphabet),
         cmocka_unit_test(a_browser_key_must_match_whole),
         cmocka_unit_test(another_origin_may_only_link),
     };
