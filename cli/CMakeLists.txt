@@ -21,11 +21,6 @@ skep_library(skep_client
     client/port_forward.c
   LINK agent_runners_channel scheduler_backup skep_net skep_proto skep_pki skep_config skep_common PkgConfig::libuv PkgConfig::jansson)
 
-file(GLOB programs CONFIGURE_DEPENDS */programs/*.py */programs/*.sh)
-add_custom_command(OUTPUT programs.c
-  COMMAND ${CMAKE_COMMAND} -D FOLDER=${CMAKE_CURRENT_SOURCE_DIR} -D OUT=programs.c -P ${CMAKE_CURRENT_SOURCE_DIR}/common/programs.cmake
-  DEPENDS ${programs} common/programs.cmake VERBATIM)
-
 # Everything but main, so that tests can read the command table.
 skep_library(skep_cli
   SOURCES
@@ -128,6 +123,7 @@ skep_library(skep_cli
     common/outcomes.c
     common/output.c
     common/payload_lines.c
+    common/programs.c
     common/progress.c
     common/renewal.c
     common/usable_nodes.c
@@ -271,7 +267,6 @@ skep_library(skep_cli
     packages/uv.c
     packages/weight_split.c
     packages/weight_upload.c
-    ${CMAKE_CURRENT_BINARY_DIR}/programs.c
     pool/pool_runner.c
     pool/provider.c
     pool/provider_process.c

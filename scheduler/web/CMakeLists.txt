@@ -23,10 +23,29 @@ add_custom_command(OUTPUT ${wheel}
   DEPENDS ${package} VERBATIM)
 install(FILES ${wheel} DESTINATION share/skep)
 
-file(GLOB_RECURSE page CONFIGURE_DEPENDS page/*)
-add_custom_command(OUTPUT page_files.c
-  COMMAND ${CMAKE_COMMAND} -D FOLDER=${CMAKE_CURRENT_SOURCE_DIR}/page -D WHEEL=${wheel} -D OUT=page_files.c -P ${CMAKE_CURRENT_SOURCE_DIR}/page_files.cmake
-  DEPENDS ${page} ${wheel} page_files.cmake VERBATIM)
+# What api/page_files.h declares. The compiler reports the embedded files as dependencies, but the wheel must be made first.
+file(GLOB_RECURSE page CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}/page page/*)
+cmake_path(GET wheel FILENAME wheel_name)
+set(page_arrays "")
+set(page_rows "")
+foreach(name ${wheel_name} ${page})
+  set(path ${CMAKE_CURRENT_SOURCE_DIR}/page/${name})
+  if(name STREQUAL wheel_name)
+    set(path ${wheel})
+  endif()
+  string(MAKE_C_IDENTIFIER file_${name} array)
+  string(APPEND page_arrays "static const uint8_t ${array}[] = {\n#embed \"${path}\" suffix(,)\n0};\n")
+  string(APPEND page_rows "    {\"${name}\", {${array}, sizeof ${array} - 1}},\n")
+endforeach()
+file(CONFIGURE OUTPUT page_files.c @ONLY CONTENT [[
+/* ccache:disable, because older versions miss a change of a file that #embed names. */
+#include "scheduler/web/api/page_files.h"
+@page_arrays@
+const struct page_file page_files[] = {
+@page_rows@    {}};
+const struct page_file *const page_wheel = page_files;
+]])
+set_source_files_properties(${CMAKE_CURRENT_BINARY_DIR}/page_files.c PROPERTIES OBJECT_DEPENDS ${wheel})
 
 skep_program(skep-web
   SOURCES

@@ -1,5 +1,5 @@
-/* The files of scheduler/web/page and the wheel of the Python package, which page_files.cmake puts
- * into the program.
+/* The files of scheduler/web/page and the wheel of the Python package, which are embedded in
+ * the program. scheduler/web/CMakeLists.txt writes the table.
  *
  * Thread: any; constants. */
 #ifndef SCHEDULER_WEB_API_PAGE_FILES_H
