@@ -3,6 +3,7 @@
 #include "common/check.h"
 
 #include <stdbool.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -65,9 +66,11 @@ void *mem_grow(void *items, size_t count, size_t *capacity, size_t item_bytes)
     if (count < *capacity) {
         return items;
     }
-    size_t wanted = *capacity == 0 ? GROW_FIRST : *capacity * 2;
-    CHECK(wanted <= SIZE_MAX / item_bytes);
-    void *grown = mem_realloc(items, wanted * item_bytes);
+    size_t wanted = GROW_FIRST, bytes;
+    const bool too_many = *capacity > 0 && ckd_mul(&wanted, *capacity, 2);
+    const bool too_large = ckd_mul(&bytes, wanted, item_bytes);
+    CHECK(!too_many && !too_large);
+    void *grown = mem_realloc(items, bytes);
     if (grown != NULL) {
         *capacity = wanted;
     }

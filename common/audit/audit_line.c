@@ -5,6 +5,7 @@
 #include "common/store/digest.h"
 
 #include <inttypes.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -67,12 +68,11 @@ static uint64_t number_read(struct reader *r)
     size_t digits = 0;
     while (!r->failed && r->rest.size > 0 && r->rest.data[0] >= '0' && r->rest.data[0] <= '9') {
         uint64_t digit = (uint64_t)reader_u8(r) - '0';
-        r->failed = value > (UINT64_MAX - digit) / 10;
-        value = r->failed ? 0 : value * 10 + digit;
+        r->failed = ckd_mul(&value, value, 10) || ckd_add(&value, value, digit);
         digits++;
     }
     r->failed = r->failed || digits == 0;
-    return value;
+    return r->failed ? 0 : value;
 }
 
 struct status audit_line_read(struct bytes line, struct audit_span *out, struct errmsg *msg)

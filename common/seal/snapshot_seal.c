@@ -5,6 +5,7 @@
 #include <endian.h>
 #include <openssl/err.h>
 #include <openssl/rand.h>
+#include <stdckdint.h>
 #include <string.h>
 
 enum {
@@ -50,10 +51,11 @@ static struct status seal_part(struct sealer *s, const struct snapshot_head *h,
 {
     uint8_t aad[AAD_BYTES];
     size_t size = data->size;
-    if (size > UINT32_MAX - SEAL_EXTRA_BYTES) {
+    uint32_t sealed_size;
+    if (ckd_add(&sealed_size, size, (size_t)SEAL_EXTRA_BYTES)) {
         return status_of(STATUS_LIMIT);
     }
-    TRY(buffer_put_u32(before, (uint32_t)(size + SEAL_EXTRA_BYTES)));
+    TRY(buffer_put_u32(before, sealed_size));
     TRY(buffer_reserve(before, SEAL_HEAD_BYTES));
     TRY(buffer_reserve(data, SEAL_TAG_BYTES));
     const struct seal_room room = {.data = data->data,
