@@ -134,7 +134,6 @@ skep_library(skep_cli
     common/single_points.c
     common/standard_output.c
     common/target_architecture.c
-    common/text_file.c
     common/trace_option.c
     common/web_file.c
     common/webhook_files.c

@@ -41,6 +41,7 @@ skep_library(skep_common
     status.c
     stream_window.c
     terminal_filter.c
+    text_file.c
     trace_context.c
     units.c
     utf8.c

@@ -1,5 +1,7 @@
 #include "cli/common/lines.h"
 
+#include "common/text_file.h"
+
 #include <errno.h>
 #include <inttypes.h>
 #include <poll.h>
@@ -28,9 +30,8 @@ static bool lines_cut(struct lines *l, struct bytes *line)
     l->at += size + (end != NULL);
     l->bytes += size + (end != NULL);
     l->searched = 0;
-    size_t mark = l->number == 0 && size >= 3 && memcmp(from, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
-    size -= size > mark && from[size - 1] == '\r';
-    *line = bytes_of(from + mark, size - mark);
+    *line = l->number == 0 ? text_file_skip_utf8_mark(bytes_of(from, size)) : bytes_of(from, size);
+    line->size -= line->size > 0 && line->data[line->size - 1] == '\r';
     l->number++;
     return true;
 }
@@ -38,9 +39,8 @@ static bool lines_cut(struct lines *l, struct bytes *line)
 /* UTF-16, as PowerShell's > writes it, has other line ends. */
 static bool is_utf16(const struct lines *l)
 {
-    const uint8_t *from = l->read.data + l->at;
-    return l->number == 0 && l->read.size - l->at >= 2 &&
-           (memcmp(from, "\xff\xfe", 2) == 0 || memcmp(from, "\xfe\xff", 2) == 0);
+    const struct bytes rest = bytes_of(l->read.data + l->at, l->read.size - l->at);
+    return l->number == 0 && text_file_mark(rest) == TEXT_MARK_UTF16;
 }
 
 /* False when nothing can be read now. */

@@ -1,5 +1,6 @@
 #include "cli/common/payload_lines.h"
 
+#include "common/text_file.h"
 #include "common/utf8.h"
 
 #include <inttypes.h>
@@ -52,7 +53,7 @@ static enum payload_doubt doubt_of(struct bytes line)
         return DOUBT_ENCODING;
     }
     if (memchr(line.data, '\r', line.size) != NULL || memchr(line.data, 0x1A, line.size) != NULL ||
-        memmem(line.data, line.size, "\xef\xbb\xbf", 3) != NULL) {
+        memmem(line.data, line.size, TEXT_UTF8_MARK, TEXT_MARK_UTF8) != NULL) {
         return DOUBT_INVISIBLE;
     }
     if ((text.size >= 2 && memcmp(text.data, "# ", 2) == 0) ||

@@ -1,12 +1,11 @@
 #include "cli/common/secret_text.h"
 
 #include "common/function/variable_set.h"
+#include "common/text_file.h"
 #include "common/utf8.h"
 
 #include <ctype.h>
 #include <string.h>
-
-#define BOM "\xef\xbb\xbf"
 
 static bool strip_start(struct bytes *value, const char *text)
 {
@@ -29,7 +28,6 @@ static bool has(struct bytes value, const char *text)
     return value.size > 0 && memmem(value.data, value.size, text, strlen(text)) != NULL;
 }
 
-/* With a byte-order mark, or ASCII with a NUL beside every character. */
 /* Such as API_KEY=abc. In base64, an equals sign is followed only by another. */
 static bool is_variable(struct bytes value)
 {
@@ -41,6 +39,7 @@ static bool is_variable(struct bytes value)
     return at > 0 && at + 1 < value.size && value.data[at] == '=' && value.data[at + 1] != '=';
 }
 
+/* With a byte-order mark, or ASCII with a NUL beside every character. */
 static bool is_utf16(struct bytes value)
 {
     size_t zeros[2] = {0, 0};
@@ -48,7 +47,7 @@ static bool is_utf16(struct bytes value)
         zeros[i % 2] += value.data[i] == 0;
     }
     return value.size >= 4 && value.size % 2 == 0 &&
-           (strip_start(&value, "\xff\xfe") || strip_start(&value, "\xfe\xff") ||
+           (text_file_mark(value) == TEXT_MARK_UTF16 ||
             (zeros[0] + zeros[1] == value.size / 2 && (zeros[0] == 0 || zeros[1] == 0)));
 }
 
@@ -100,12 +99,12 @@ void secret_text_warn(FILE *to, struct bytes value)
             to);
         return;
     }
-    if (strip_start(&value, BOM)) {
+    if (strip_start(&value, TEXT_UTF8_MARK)) {
         (void)fputs("the value starts with a byte-order mark (BOM), which is kept; save the file "
                     "as UTF-8 without BOM\n",
                     to);
     }
-    if (has(value, "\xc2\xa0") || has(value, "\xe2\x80\x8b") || has(value, BOM)) {
+    if (has(value, "\xc2\xa0") || has(value, "\xe2\x80\x8b") || has(value, TEXT_UTF8_MARK)) {
         (void)fputs("the value has a no-break space or an invisible character, which is kept\n",
                     to);
     }

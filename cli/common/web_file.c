@@ -1,8 +1,8 @@
 /* The text of web.json (cli/common/api_token.h). */
 #include "cli/common/api_token.h"
 
-#include "cli/common/text_file.h"
 #include "common/buffer.h"
+#include "common/text_file.h"
 
 #include <jansson.h>
 #include <stdio.h>

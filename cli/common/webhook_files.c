@@ -1,7 +1,7 @@
 #include "cli/common/webhook_files.h"
 
 #include "cli/common/cli.h"
-#include "cli/common/text_file.h"
+#include "common/text_file.h"
 
 #include <ctype.h>
 #include <string.h>

@@ -1,9 +1,9 @@
 #include "cli/common/workspace_roots.h"
 
 #include "cli/common/cli.h"
-#include "cli/common/text_file.h"
 #include "common/file.h"
 #include "common/mem.h"
+#include "common/text_file.h"
 
 #include <string.h>
 #include <sys/stat.h>

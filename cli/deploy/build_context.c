@@ -1,12 +1,12 @@
 #include "cli/deploy/build_context.h"
 
 #include "cli/common/builder_files.h"
-#include "cli/common/text_file.h"
 #include "common/json_buffer.h"
 #include "common/manifest/build_keys.h"
 #include "common/manifest/packages.h"
 #include "common/manifest/root.h"
 #include "common/mem.h"
+#include "common/text_file.h"
 
 #include <fnmatch.h>
 #include <unistd.h>

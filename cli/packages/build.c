@@ -4,7 +4,6 @@
 #include "cli/common/builder_preamble.h"
 #include "cli/common/child.h"
 #include "cli/common/programs.h"
-#include "cli/common/text_file.h"
 #include "cli/deploy/layer_upload.h"
 #include "cli/image/layout.h"
 #include "cli/image/meter.h"
@@ -16,6 +15,7 @@
 #include "common/file.h"
 #include "common/json_buffer.h"
 #include "common/mem.h"
+#include "common/text_file.h"
 
 #include <ctype.h>
 #include <dirent.h>

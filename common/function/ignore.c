@@ -3,6 +3,7 @@
 #include "common/cleanup.h"
 #include "common/file.h"
 #include "common/mem.h"
+#include "common/text_file.h"
 #include "common/utf8.h"
 
 #include <ctype.h>
@@ -64,7 +65,7 @@ static const char *mistake_in(const char *pattern)
     if (isblank((unsigned char)pattern[0]) || pattern[size - 1] == '\t') {
         return "starts with a blank or ends with a tab, which is part of the name";
     }
-    if (strstr(pattern, "\xc2\xa0") != NULL || strstr(pattern, "\xef\xbb\xbf") != NULL ||
+    if (strstr(pattern, "\xc2\xa0") != NULL || strstr(pattern, TEXT_UTF8_MARK) != NULL ||
         strstr(pattern, "\xe2\x80\x8b") != NULL) {
         return "has a no-break space or an invisible character, which is part of the name";
     }
@@ -152,9 +153,9 @@ static size_t line_size(const char *text, size_t size)
 static struct status lines_take(struct ignore *i, struct source *from, const char *text,
                                 size_t size, struct errmsg *msg)
 {
-    if (size >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0) {
-        text += 3;
-        size -= 3;
+    if (text_file_mark(bytes_of(text, size)) == TEXT_MARK_UTF8) {
+        text += TEXT_MARK_UTF8;
+        size -= TEXT_MARK_UTF8;
     }
     while (size > 0) {
         size_t line = line_size(text, size);

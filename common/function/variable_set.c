@@ -2,6 +2,7 @@
 
 #include "common/check.h"
 #include "common/function/manifest_limits.h"
+#include "common/text_file.h"
 
 #include <ctype.h>
 #include <stdio.h>
@@ -351,7 +352,7 @@ static void object_read(struct parser *p)
 static void text_read(struct parser *p)
 {
     const uint8_t *nul = p->text.size > 0 ? memchr(p->text.data, '\0', p->text.size) : NULL;
-    (void)take(p, "\xEF\xBB\xBF");
+    (void)take(p, TEXT_UTF8_MARK);
     skip(p, " \t\r\n");
     if (nul != NULL) {
         (void)fail(p, (size_t)(nul - p->text.data), "it has a NUL byte; save the file as UTF-8");

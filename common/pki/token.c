@@ -21,6 +21,7 @@
 #include "common/pki/sign.h"
 #include "common/pki/token_form.h"
 #include "common/pki/x509.h"
+#include "common/text_file.h"
 
 #include <openssl/err.h>
 #include <openssl/evp.h>
@@ -256,26 +257,16 @@ static bool space(char c)
     return c == ' ' || c == '\t' || c == '\r' || c == '\n';
 }
 
-/* The size of the byte-order mark that the text begins with: 3 in UTF-8, 2 in UTF-16, or 0. */
-static size_t mark_size(const char *text, size_t size)
-{
-    if (size >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0) {
-        return 3;
-    }
-    return size >= 2 && (memcmp(text, "\xff\xfe", 2) == 0 || memcmp(text, "\xfe\xff", 2) == 0) ? 2
-                                                                                               : 0;
-}
-
 /* Copies the text without white space into out. */
 static struct status text_clean(const char *text, size_t size, struct buffer *out,
                                 struct errmsg *msg)
 {
     TRY(buffer_reserve(out, size));
-    size_t mark = mark_size(text, size);
+    const enum text_mark mark = text_file_mark(bytes_of(text, size));
     for (size_t i = mark; i < size; i++) {
         char c = text[i];
         /* A token is ASCII, so that in UTF-16 every other byte is 0. */
-        if (space(c) || (mark == 2 && c == '\0')) {
+        if (space(c) || (mark == TEXT_MARK_UTF16 && c == '\0')) {
             continue;
         }
         bool prefix = out->size < TOKEN_PREFIX_BYTES;

@@ -5,6 +5,7 @@
 #include "common/hex.h"
 #include "common/mem.h"
 #include "common/store/digest.h"
+#include "common/text_file.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -42,27 +43,6 @@ struct parser {
 };
 
 /* ---- Characters ---- */
-
-/* Copies the text as UTF-8. out has twice the size. Returns the new size. */
-static size_t utf16_decode(const uint8_t *in, size_t size, char *out)
-{
-    const bool big = size >= 2 && (in[0] == 0xfe || in[0] == 0);
-    const bool wide = big || (size >= 2 && (in[0] == 0xff || in[1] == 0));
-    size_t used = 0;
-    for (size_t i = 0; i + wide < size; i += wide ? 2 : 1) {
-        const unsigned c = wide ? (unsigned)in[i + !big] << 8 | in[i + big] : in[i];
-        if (!wide || c < 0x80) {
-            out[used++] = (char)c;
-            continue;
-        }
-        if (c >= 0x800) {
-            out[used++] = (char)(0xe0 | c >> 12);
-        }
-        out[used++] = (char)((c >= 0x800 ? 0x80 : 0xc0) | (c >> 6 & 0x3f));
-        out[used++] = (char)(0x80 | (c & 0x3f));
-    }
-    return used;
-}
 
 /* Replaces what editors and web pages add: other line ends, invisible characters, curly quotes. */
 static void characters_simplify(char *text)
@@ -290,21 +270,27 @@ static struct status parse(struct bytes file, bool literal, struct s3_credential
     if (file.size > FILE_BYTES_MAX) {
         return status_fail(msg, STATUS_LIMIT, "over %d bytes", FILE_BYTES_MAX);
     }
-    char *text = mem_zalloc(file.size + 1, 2);
-    if (text == NULL) {
+    /* Sized once, so that growing leaves no copy of the secret behind. */
+    struct buffer decoded = {0};
+    if (!status_is_ok(buffer_reserve(&decoded, 2 * file.size + 1))) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
-    const size_t size = utf16_decode(file.data, file.size, text);
-    const bool binary = strlen(text) < size;
-    if (!literal) {
-        characters_simplify(text);
+    /* A shell may have added a line end of one byte. */
+    file.size -= text_file_is_utf16(file) ? file.size % 2 : 0;
+    struct status s = text_file_decode(file, &decoded);
+    if (status_is_ok(s)) {
+        char *text = (char *)decoded.data;
+        text[decoded.size] = '\0';
+        if (!literal) {
+            characters_simplify(text);
+        }
+        s = text_parse(text, literal, out, msg);
+    } else {
+        s = status_fail(msg, s.code,
+                        "the file contains a NUL byte or malformed UTF-16: save it as UTF-8 text");
     }
-    const struct status s = binary
-                                ? status_fail(msg, STATUS_INVALID,
-                                              "the file contains a NUL byte: save it as UTF-8 text")
-                                : text_parse(text, literal, out, msg);
-    mem_wipe(text, size);
-    mem_free(text);
+    mem_wipe(decoded.data, decoded.size);
+    buffer_close(&decoded);
     return s;
 }
 

@@ -191,10 +191,6 @@ static struct status row_plain(struct trace *t, struct errmsg *msg)
         return status_fail(msg, STATUS_INVALID,
                            "delete the row of totals, or write total if that is a function");
     }
-    /* Such characters arrive as '?', so different names would become one. */
-    if (t->lines->unit_bytes == 2 && strchr(cell(t, 0), '?') != NULL) {
-        return status_fail(msg, STATUS_INVALID, "function: for this name, save the file as UTF-8");
-    }
     TRY(strchr(cell(t, 1), ':') != NULL ? stamp(t, 1, &call.at_s, msg)
                                         : number(t, 1, TIME_S_MAX, &call.at_s, msg));
     TRY(number(t, 2, LENGTH_S_MAX, &call.length_s, msg));

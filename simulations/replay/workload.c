@@ -106,8 +106,8 @@ struct status workload_read(struct workload *w, const char *file, struct bytes c
                             struct errmsg *msg)
 {
     struct workload_lines lines;
-    workload_lines_init(&lines, file, content);
-    struct status s = workload_lines_next(&lines, msg);
+    struct status s = workload_lines_init(&lines, file, content, msg);
+    s = status_is_ok(s) ? workload_lines_next(&lines, msg) : s;
     if (status_is_ok(s) && lines.text != NULL) {
         s = traces_is_header(lines.text) ? traces_read(w, &lines, msg)
                                          : directives_read(w, &lines, msg);

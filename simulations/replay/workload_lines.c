@@ -1,9 +1,13 @@
 #include "simulations/replay/workload_lines.h"
 
+#include "common/text_file.h"
+
 #include <stdlib.h>
 #include <string.h>
 
-enum { NO_BREAK_SPACE = 0xa0, ASCII_MAX = 0x7f };
+#define NOT_TEXT "not a text file: unpack it, or save it as UTF-8 text"
+
+enum { ASCII_MAX = 0x7f };
 
 static bool skip(struct workload_lines *l, const char *prefix)
 {
@@ -15,70 +19,65 @@ static bool skip(struct workload_lines *l, const char *prefix)
     return true;
 }
 
-void workload_lines_init(struct workload_lines *l, const char *file, struct bytes content)
+struct status workload_lines_init(struct workload_lines *l, const char *file, struct bytes content,
+                                  struct errmsg *msg)
 {
     *l = (struct workload_lines){.place = {.file = file},
-                                 .rest = content,
-                                 .unit_bytes = 1,
+                                 .rest = text_file_skip_utf8_mark(content),
                                  .storage = mem_must(mem_alloc(WORKLOAD_LINE_BYTES_MAX + 1))};
-    if (!skip(l, "\xef\xbb\xbf")) {
-        l->big_endian = skip(l, "\xfe\xff");
-        l->unit_bytes = l->big_endian || skip(l, "\xff\xfe") ? 2 : 1;
+    if (text_file_mark(content) != TEXT_MARK_UTF16) {
+        return status_ok(); /* A trace can be large, so it is read in place. */
     }
+    content.size -= content.size % 2; /* A shell may have added a line end of one byte. */
+    const struct status s = text_file_decode(content, &l->decoded);
+    l->rest = bytes_of(l->decoded.data, l->decoded.size);
+    return status_is_ok(s) ? s
+                           : status_fail(msg, s.code, "%s",
+                                         s.code == STATUS_NOMEM ? "out of memory" : NOT_TEXT);
 }
 
 void workload_lines_close(struct workload_lines *l)
 {
     mem_free(l->storage);
+    buffer_close(&l->decoded);
     *l = (struct workload_lines){0};
 }
 
-/* Returns the next code unit; -1 at the end. */
+/* Returns the next byte; -1 at the end. */
 static int peek(const struct workload_lines *l)
 {
-    if (l->rest.size < l->unit_bytes) {
-        return -1;
-    }
-    const uint8_t *at = l->rest.data;
-    if (l->unit_bytes == 1) {
-        return at[0];
-    }
-    return l->big_endian ? at[0] << 8 | at[1] : at[1] << 8 | at[0];
+    return l->rest.size > 0 ? l->rest.data[0] : -1;
 }
 
-/* Only comments may hold more than ASCII, so other characters of UTF-16 become '?'. */
+/* A no-break space becomes a space. */
 static int take(struct workload_lines *l)
 {
-    if (l->unit_bytes == 1 && peek(l) > ASCII_MAX && skip(l, "\xc2\xa0")) {
+    const int byte = peek(l);
+    if (byte > ASCII_MAX && skip(l, "\xc2\xa0")) {
         return ' ';
     }
-    int unit = peek(l);
-    if (unit >= 0) {
-        l->rest = bytes_of(l->rest.data + l->unit_bytes, l->rest.size - l->unit_bytes);
+    if (byte >= 0) {
+        l->rest = bytes_of(l->rest.data + 1, l->rest.size - 1);
     }
-    if (l->unit_bytes == 2 && unit > ASCII_MAX) {
-        return unit == NO_BREAK_SPACE ? ' ' : '?';
-    }
-    return unit;
+    return byte;
 }
 
 static struct status line_read(struct workload_lines *l, struct errmsg *msg)
 {
     size_t size = 0;
-    int unit;
+    int byte;
     l->place.line++;
-    while ((unit = take(l)) >= 0 && unit != '\n' && unit != '\r') {
-        if (unit == '\0') {
-            return status_fail(msg, STATUS_INVALID,
-                               "not a text file: unpack it, or save it as UTF-8 text");
+    while ((byte = take(l)) >= 0 && byte != '\n' && byte != '\r') {
+        if (byte == '\0') {
+            return status_fail(msg, STATUS_INVALID, NOT_TEXT);
         }
         if (size == WORKLOAD_LINE_BYTES_MAX) {
             return status_fail(msg, STATUS_LIMIT, "the line is longer than %d bytes",
                                WORKLOAD_LINE_BYTES_MAX);
         }
-        l->storage[size++] = (char)unit;
+        l->storage[size++] = (char)byte;
     }
-    if (unit == '\r' && peek(l) == '\n') {
+    if (byte == '\r' && peek(l) == '\n') {
         (void)take(l);
     }
     l->storage[size] = '\0';

@@ -13,12 +13,13 @@ struct workload_lines {
     struct workload_place place;
     char *text; /* the current line, which the reader may change; NULL: the file has ended */
     struct bytes rest;
-    size_t unit_bytes; /* 2 for UTF-16 */
-    bool big_endian;
+    struct buffer decoded; /* of a file in UTF-16 */
     char *storage;
 };
 
-void workload_lines_init(struct workload_lines *l, const char *file, struct bytes content);
+/* INVALID for malformed UTF-16, NOMEM. It must be closed after a failure too. */
+NODISCARD struct status workload_lines_init(struct workload_lines *l, const char *file,
+                                            struct bytes content, struct errmsg *msg);
 void workload_lines_close(struct workload_lines *l);
 /* Moves to the next line that is neither blank nor a comment. INVALID for a NUL, LIMIT. */
 NODISCARD struct status workload_lines_next(struct workload_lines *l, struct errmsg *msg);

@@ -4,6 +4,7 @@
 #include "common/check.h"
 #include "common/function/variable_set.h"
 #include "common/mem.h"
+#include "common/text_file.h"
 
 #include <string.h>
 
@@ -102,15 +103,10 @@ static struct bytes base64_of(struct bytes value, size_t before, size_t width, u
 /* Of UTF-8 or UTF-16. A value that would become too short keeps its mark. */
 static struct bytes without_byte_order_mark(struct bytes value)
 {
-    static const char *const marks[] = {"\xEF\xBB\xBF", "\xFF\xFE", "\xFE\xFF"};
-    for (size_t i = 0; i < sizeof marks / sizeof marks[0]; i++) {
-        size_t size = strlen(marks[i]);
-        if (value.size >= size + LOGMASK_VALUE_BYTES_MIN &&
-            memcmp(value.data, marks[i], size) == 0) {
-            return bytes_of(value.data + size, value.size - size);
-        }
-    }
-    return value;
+    const size_t size = text_file_mark(value);
+    return value.size >= size + LOGMASK_VALUE_BYTES_MIN
+               ? bytes_of(value.data + size, value.size - size)
+               : value;
 }
 
 static struct bytes normal_of(struct bytes value, uint8_t *out)

@@ -1,6 +1,7 @@
 #include "scheduler/web/base/json_in.h"
 
 #include "common/base64.h"
+#include "common/text_file.h"
 #include "scheduler/web/base/json_out.h"
 
 #include <string.h>
@@ -313,10 +314,10 @@ struct status json_in_parse(struct bytes text, struct arena *a, const struct jso
     struct json_in top = {.kind = JSON_IN_LIST};
     struct level levels[JSON_IN_DEPTH_MAX + 1] = {{.owner = &top, .next = &top.first}};
     size_t depth = 0;
-    if (take(&p, "\xFF\xFE") || take(&p, "\xFE\xFF")) {
+    if (text_file_mark(text) == TEXT_MARK_UTF16) {
         return status_fail(msg, STATUS_INVALID, "JSON: the text is UTF-16; send UTF-8");
     }
-    (void)take(&p, "\xEF\xBB\xBF");
+    (void)take(&p, TEXT_UTF8_MARK);
     do {
         struct json_in *v = &top;
         TRY(member_read(&p, &levels[depth], &v));

@@ -334,6 +334,10 @@ class ReplayTest(unittest.TestCase):
             with self.subTest(content):
                 self.assertEqual(self.replay(content).stdout, plain)
 
+    def test_names_in_utf16_are_those_of_utf8(self) -> None:
+        trace = "function,time,duration\n図,0,1\n表,0,2\n"
+        self.assertEqual(self.replay(trace.encode("utf-16")).stdout, self.replay(trace).stdout)
+
     def test_names_of_a_trace_stay_apart(self) -> None:
         names = ("GET /users", "get users", "get-users", "図", "表", "_", "x" * 63, "x" * 64, "x" * 65, "default/" + "y" * 63)
         self.replay("function,time,duration\n" + "".join(f"{name},0,1\n" for name in (*names, "get /Users")))
@@ -378,7 +382,7 @@ class ReplayTest(unittest.TestCase):
             ("function,time,duration\nf,1,1\nf,2027-01-31T08:30Z,1\n", "input:3: the trace spans more than"),
             ("function,time,duration\nf,1,1\nTotal,1,1\n", "input:3: delete the row of totals"),
             ('function,time,duration\n"f\ng",1,1\n', "input:2: the row has 1 columns, and the header 3; a quoted cell must end"),
-            ("function,time,duration\n図,1,1\n".encode("utf-16"), "input:2: function: for this name, save the file as UTF-8"),
+            ("function,time,duration\n\ud800,1,1\n".encode("utf-16", "surrogatepass"), "input: not a text file"),
             ('function,time,duration\nf,1,"1\n"\n', "input:2: the row has 3 columns, and the header 3; a quoted cell must end"),
             ("sep=;\n", "input:1: the trace has no header"),
             (b"\x1f\x8b\x08\0", "input:1: not a text file"),

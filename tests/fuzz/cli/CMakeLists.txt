@@ -4,7 +4,7 @@ skep_fuzz(cli_answer_fuzz
   LINK skep_config skep_proto skep_common PkgConfig::jansson
   CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/cli_answer_fuzz)
 skep_fuzz(cli_web_file_fuzz
-  SOURCES web_file_fuzz.c ${CMAKE_SOURCE_DIR}/cli/common/web_file.c ${CMAKE_SOURCE_DIR}/cli/common/text_file.c
+  SOURCES web_file_fuzz.c ${CMAKE_SOURCE_DIR}/cli/common/web_file.c
   LINK skep_config skep_proto skep_common PkgConfig::jansson
   CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/cli_web_file_fuzz)
 skep_fuzz(cli_provider_answer_fuzz

@@ -62,6 +62,8 @@ static void files_are_read_as_people_save_them(void **state)
     accepted(text("{\n \"AccessKeyId\": \"ID\",\n \"SecretAccessKey\": \"a/b#=\"\n}"));
     static const uint16_t wide[] = u"\ufeff" KEYS;
     accepted(bytes_of(wide, sizeof wide - sizeof wide[0]));
+    accepted(bytes_of(wide + 1, sizeof wide - 2 * sizeof wide[0])); /* without the mark */
+    accepted(bytes_of(wide, sizeof wide - 1));                      /* with half a unit more */
     refused(KEYS OTHER, "f: line 3");
     refused("aws_secret_access_key = a\naws_access_key_id = \"ID\n", "f: line 2");
 }

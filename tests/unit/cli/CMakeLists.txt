@@ -31,7 +31,7 @@ skep_test(cli_redaction_test
   SOURCES redaction_test.c ${CMAKE_SOURCE_DIR}/cli/support/redaction.c LINK skep_common)
 skep_test(cli_cloud_init_test SOURCES cloud_init_test.c LINK skep_cli)
 skep_test(cli_web_file_test
-  SOURCES web_file_test.c ${CMAKE_SOURCE_DIR}/cli/common/web_file.c ${CMAKE_SOURCE_DIR}/cli/common/text_file.c
+  SOURCES web_file_test.c ${CMAKE_SOURCE_DIR}/cli/common/web_file.c
   LINK skep_config skep_proto skep_common PkgConfig::jansson)
 # docs/reference/cli.md is generated from the command table.
 add_executable(cli_reference cli_reference.c)

@@ -1,6 +1,30 @@
-#include "cli/common/text_file.h"
+#include "common/text_file.h"
 
 #include <string.h>
+
+enum text_mark text_file_mark(struct bytes file)
+{
+    if (file.size >= TEXT_MARK_UTF8 && memcmp(file.data, TEXT_UTF8_MARK, TEXT_MARK_UTF8) == 0) {
+        return TEXT_MARK_UTF8;
+    }
+    return file.size >= TEXT_MARK_UTF16 && (memcmp(file.data, "\xFF\xFE", TEXT_MARK_UTF16) == 0 ||
+                                            memcmp(file.data, "\xFE\xFF", TEXT_MARK_UTF16) == 0)
+               ? TEXT_MARK_UTF16
+               : TEXT_MARK_NONE;
+}
+
+struct bytes text_file_skip_utf8_mark(struct bytes file)
+{
+    return text_file_mark(file) == TEXT_MARK_UTF8
+               ? bytes_of(file.data + TEXT_MARK_UTF8, file.size - TEXT_MARK_UTF8)
+               : file;
+}
+
+bool text_file_is_utf16(struct bytes file)
+{
+    return text_file_mark(file) == TEXT_MARK_UTF16 ||
+           (file.size >= 2 && (file.data[0] == 0 || file.data[1] == 0));
+}
 
 static struct status character_append(struct buffer *out, uint32_t code)
 {
@@ -30,15 +54,12 @@ static struct status utf16_append(struct bytes text, size_t high, struct buffer 
 
 struct status text_file_decode(struct bytes file, struct buffer *out)
 {
-    const uint8_t *at = file.data;
-    if (file.size >= 2 && (at[0] == 0 || memcmp(at, "\xFE\xFF", 2) == 0)) {
-        return utf16_append(file, 0, out);
+    if (text_file_is_utf16(file)) {
+        const bool big_endian = file.data[0] == 0 || memcmp(file.data, "\xFE\xFF", 2) == 0;
+        return utf16_append(file, big_endian ? 0 : 1, out);
     }
-    if (file.size >= 2 && (at[1] == 0 || memcmp(at, "\xFF\xFE", 2) == 0)) {
-        return utf16_append(file, 1, out);
-    }
-    const size_t mark = file.size >= 3 && memcmp(at, "\xEF\xBB\xBF", 3) == 0 ? 3 : 0;
-    return file.size == 0                     ? status_ok()
-           : memchr(at, 0, file.size) != NULL ? status_of(STATUS_INVALID)
-                                              : buffer_append(out, at + mark, file.size - mark);
+    const struct bytes text = text_file_skip_utf8_mark(file);
+    return text.size > 0 && memchr(text.data, 0, text.size) != NULL
+               ? status_of(STATUS_INVALID)
+               : buffer_append(out, text.data, text.size);
 }
