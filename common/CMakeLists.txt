@@ -34,6 +34,7 @@ skep_library(skep_common
     nearest.c
     own_machine.c
     parts.c
+    percent.c
     process_stat.c
     readable.c
     retention.c

@@ -5,6 +5,7 @@
 #include "common/mem.h"
 #include "proto/sandbox_link.h"
 #include "scheduler/backup/curl_lib.h"
+#include "scheduler/backup/url_parts.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -81,18 +82,20 @@ static CURLcode tunnel_dial(struct tunnel *t, struct https_route *route)
 /* skep-web sends nothing after its response's head until it gets a request. */
 static struct status tunnel_connect(struct tunnel *t, struct errmsg *msg)
 {
-    const char *url = t->target->url, *host = url + strlen("https://");
+    const char *url = t->target->url;
+    struct url_parts parts;
+    TRY(url_parts_read(url, &parts, msg));
     char head[HEAD_BYTES_MAX] = "";
     size_t count = 0;
     struct https_route route = {.connect_ms = 0};
     CURLcode code = tunnel_dial(t, &route);
     if (code == CURLE_OK) {
-        host = route.has_own_name && route.address[0] != '\0' ? route.address : host;
+        const bool by_address = route.has_own_name && route.address[0] != '\0';
         (void)curl_lib.easy_getinfo(t->easy, CURLINFO_ACTIVESOCKET, &t->remote);
         (void)snprintf(t->up.data, sizeof t->up.data,
-                       "GET %s" SANDBOX_FORWARD_PATH " HTTP/1.1\r\nHost: %.*s\r\n"
+                       "GET %s" SANDBOX_FORWARD_PATH " HTTP/1.1\r\nHost: %s\r\n"
                        "Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n",
-                       strchrnul(host, '/'), (int)strcspn(host, "/"), host);
+                       by_address ? "" : parts.path, by_address ? route.address : parts.authority);
         code = curl_lib.easy_send(t->easy, t->up.data, strlen(t->up.data), &count);
     }
     for (size_t size = 0; code == CURLE_OK && strstr(head, "\r\n\r\n") == NULL; size += count) {

@@ -8,6 +8,7 @@
 #include "common/mem.h"
 #include "proto/invitation_token.h"
 #include "scheduler/backup/curl_lib.h"
+#include "scheduler/backup/url_parts.h"
 #include "scheduler/state/access.h"
 
 #include <jansson.h>
@@ -222,16 +223,18 @@ static struct status token_put(const struct cli *cli, struct client *c, struct i
 
 /* pip checks the digest in the URL, so it need not trust the gateway's certificate. The variable
  * lifts PEP 668's refusal; unlike the option, a pip before version 23 ignores it. */
-static struct status install_format(const struct invite *v, struct buffer *out)
+static struct status install_format(const struct invite *v, struct buffer *out, struct errmsg *msg)
 {
-    const char *url = v->invitation.url, *host = url + strlen("https://");
-    const char *quote = host[0] == '[' ? "\"" : "";
+    const char *url = v->invitation.url;
+    struct url_parts parts;
+    TRY(url_parts_read(url, &parts, msg));
+    const char *quote = parts.host[0] == '[' ? "\"" : "";
     char digest[DIGEST_STRING_BYTES];
     digest_format(&v->wheel_digest, digest);
     return buffer_printf(out,
                          "PIP_BREAK_SYSTEM_PACKAGES=1 python3 -m pip install --no-index "
-                         "--trusted-host %s%.*s%s \"%s/%s#sha256=%s\"%c",
-                         quote, (int)strcspn(host, "/"), host, quote, url, v->wheel, digest, 0);
+                         "--trusted-host %s%s%s \"%s/%s#sha256=%s\"%c",
+                         quote, parts.authority, quote, url, v->wheel, digest, 0);
 }
 
 static int invite_print(const struct cli *cli, const struct invite *v, const char *invitation,
@@ -281,7 +284,7 @@ int verb_invite(struct cli *cli)
     }
     struct buffer text = {0}, install = {0};
     s = gateway_find(cli, c, &v, &msg);
-    s = status_is_ok(s) ? install_format(&v, &install) : s;
+    s = status_is_ok(s) ? install_format(&v, &install, &msg) : s;
     s = status_is_ok(s) ? token_put(cli, c, &v, &msg) : s;
     s = status_is_ok(s) ? invitation_format(&v.invitation, &text) : s;
     code = status_is_ok(s)

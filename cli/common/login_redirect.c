@@ -1,8 +1,7 @@
 #include "cli/common/login_redirect.h"
 
-#include "common/hex.h"
+#include "common/percent.h"
 
-#include <ctype.h>
 #include <string.h>
 
 enum { ERROR_BYTES = 200 };
@@ -14,13 +13,9 @@ static bool value_decode(const char *from, char *out, size_t out_size)
     const char *end = from + strcspn(from, "&");
     size_t used = 0;
     for (; from < end && used + 1 < out_size; from++) {
-        uint8_t c = *from == '+' ? ' ' : (uint8_t)*from;
-        if (c == '%' && end - from > 2 && isxdigit((uint8_t)from[1]) != 0 &&
-            isxdigit((uint8_t)from[2]) != 0) {
-            const char digits[] = {(char)tolower(from[1]), (char)tolower(from[2]), '\0'};
-            (void)hex_parse(digits, &c, 1, NULL);
-            from += 2;
-        }
+        const int escaped = percent_escape_read(from);
+        const int c = escaped >= 0 ? escaped : *from == '+' ? ' ' : (uint8_t)*from;
+        from += escaped >= 0 ? PERCENT_ESCAPE_BYTES - 1 : 0;
         out[used++] = c >= ' ' && c <= '~' ? (char)c : '?';
     }
     out[used] = '\0';

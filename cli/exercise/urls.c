@@ -5,38 +5,32 @@
 #include "common/mem.h"
 #include "common/pki/host_list.h"
 #include "proto/probe.h"
+#include "scheduler/backup/url_parts.h"
 
 #include <netdb.h>
 #include <stdlib.h>
 #include <string.h>
 #include <utlist.h>
 
-enum { HTTP_PORT = 80, HTTPS_PORT = 443, FUNCTION_HOSTS_MAX = 64 };
+enum { FUNCTION_HOSTS_MAX = 64 };
 
 /* ---- Where a URL leads ---- */
 
-static const char *authority_of(const char *url)
-{
-    const char *at = strstr(url, "://");
-    return at != NULL ? at + strlen("://") : url;
-}
-
 const char *url_host(struct trial *t, const char *url)
 {
+    struct url_parts parts;
     struct host_list host = {""};
-    host_list_add_authority(&host, authority_of(url));
+    if (status_is_ok(url_parts_read(url, &parts, NULL))) {
+        host_list_add_authority(&host, parts.host);
+    }
     return trial_text(t, "%s", host.text);
 }
 
+/* 0 for what is no URL. */
 static unsigned long port_of(const char *url)
 {
-    const char *at = authority_of(url);
-    at += at[0] == '[' ? strcspn(at, "]") : 0;
-    at += strcspn(at, ":/");
-    if (at[0] == ':') {
-        return strtoul(at + 1, NULL, 10);
-    }
-    return strncmp(url, "http:", strlen("http:")) == 0 ? HTTP_PORT : HTTPS_PORT;
+    struct url_parts parts;
+    return status_is_ok(url_parts_read(url, &parts, NULL)) ? parts.port : 0;
 }
 
 /* The host's addresses as a host list, in the order in which clients try them. */
@@ -138,8 +132,9 @@ uint32_t urls_command_steps(struct trial *t, const char *command)
     uint32_t steps = 0;
     for (const char *at = command; (at = strstr(at, "http")) != NULL; at++) {
         struct trial_url u = {.kind = URL_OF_FUNCTION};
-        u.url = trial_text(t, "%.*s", (int)strcspn(at, " \t\n'\";|&)"), at);
-        if (strstr(u.url, "://") != NULL) {
+        /* Only the shell knows what a variable or a substitution adds. */
+        u.url = trial_text(t, "%.*s", (int)strcspn(at, " \t\n'\";|&)<>$`\\"), at);
+        if (url_host(t, u.url)[0] != '\0') {
             gateways_find(t, &u);
             steps |= url_steps(t, &u);
         }
@@ -197,10 +192,10 @@ static void function_take(void *data, const struct record *row)
 {
     struct trial *t = data;
     const char *url = record_value(row, "url"), *name = record_value(row, "name");
-    if (strstr(url, "://") == NULL || probe_is(name) || exercise_excepts(t->exercise, name)) {
+    const char *host = url_host(t, url);
+    if (host[0] == '\0' || probe_is(name) || exercise_excepts(t->exercise, name)) {
         return;
     }
-    const char *host = url_host(t, url);
     size_t count = 0;
     for (const struct trial_url *u = t->urls; u != NULL; u = u->next) {
         if (u->kind == URL_OF_FUNCTION &&

@@ -17,7 +17,7 @@ const struct trial_url *urls_add(struct trial *t, enum url_kind kind, const char
                                  const char *owner);
 /* The first URL of that kind; NULL: there is none. */
 const struct trial_url *urls_find(const struct trial *t, enum url_kind kind);
-/* "example.org" of "https://example.org:8443/path". */
+/* "example.org" of "https://example.org:8443/path"; "" for what is no URL. */
 const char *url_host(struct trial *t, const char *url);
 
 /* Performs a request for the URL, and tries its addresses in turn until one connects, as a browser

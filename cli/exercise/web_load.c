@@ -8,6 +8,7 @@
 #include "common/check.h"
 #include "common/mem.h"
 #include "scheduler/backup/curl_lib.h"
+#include "scheduler/backup/url_parts.h"
 
 #include <poll.h>
 #include <pthread.h>
@@ -50,7 +51,7 @@ struct lane {
 struct web_load {
     const struct trial *trial;
     struct client *client;
-    const char *url, *host;
+    const char *url, *scheme, *host;
     const struct trial_url *judged; /* `url`, if a step hits a gateway; else NULL */
     const char *ca;                 /* NULL: the system's CAs */
     char token[API_TOKEN_STRING_BYTES];
@@ -107,7 +108,7 @@ static struct status request_open(const struct web_load *w, enum lane_kind kind,
     (void)curl_lib.easy_setopt(easy, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
     (void)curl_lib.easy_setopt(easy, CURLOPT_HTTPPROXYTUNNEL, 1L);
     (void)curl_lib.easy_setopt(easy, CURLOPT_CONNECTTIMEOUT_MS, (long)ANSWER_MS);
-    if (strncmp(w->url, "http:", strlen("http:")) == 0) {
+    if (strcmp(w->scheme, "http") == 0) {
         (void)curl_lib.easy_setopt(easy, CURLOPT_PROXY, ""); /* It is on this machine. */
     } else if (w->ca != NULL) {
         (void)curl_lib.easy_setopt(easy, CURLOPT_CAINFO, w->ca);
@@ -206,8 +207,10 @@ static struct status web_prepare(struct web_load *w, struct cli *cli, struct tri
                                         .for_ms = TOKEN_SPARE_MS + exercise_length_ms(t->exercise)};
     TRY(curl_lib_load(msg));
     TRY(probe_web_deploy(cli, w->client, t, &w->url, msg));
-    const char *host = strstr(w->url, "//") + 2;
-    w->host = trial_text(t, "%.*s", (int)strcspn(host, "/"), host);
+    struct url_parts parts;
+    TRY(url_parts_read(w->url, &parts, msg));
+    w->scheme = trial_text(t, "%s", parts.scheme);
+    w->host = trial_text(t, "%s", parts.authority);
     TRY(api_token_create(w->client, &wish, w->token, msg));
     return first_request(w, cli, msg);
 }

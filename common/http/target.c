@@ -1,5 +1,7 @@
 #include "common/http/target.h"
 
+#include "common/percent.h"
+
 #include <ctype.h>
 #include <stdbool.h>
 #include <stdlib.h>
@@ -18,14 +20,11 @@ static void path_normalize(char *path)
 {
     char *to = path;
     for (const char *at = path; *at != '\0'; at++) {
-        int c = 0;
-        if (at[0] == '%' && isxdigit((unsigned char)at[1]) && isxdigit((unsigned char)at[2])) {
-            c = (int)strtoul((const char[]){at[1], at[2], '\0'}, NULL, 16);
-        }
+        const int c = percent_escape_read(at);
         if (c > 0 && c < 0x7f && (isalnum(c) || strchr("-._~", c) != NULL) &&
             !(isxdigit(c) && ends_inside_escape(path, to))) {
             *to++ = (char)c;
-            at += 2;
+            at += PERCENT_ESCAPE_BYTES - 1;
         } else {
             *to++ = *at;
         }

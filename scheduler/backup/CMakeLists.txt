@@ -10,4 +10,5 @@ skep_library(scheduler_backup
     s3_sign.c
     s3_versions.c
     target.c
+    url_parts.c
   LINK skep_backup skep_config skep_store skep_common PkgConfig::openssl PkgConfig::jansson)

@@ -19,7 +19,7 @@
     X(easy_setopt) X(easy_strerror) X(free) X(global_init) X(slist_append) X(slist_free_all) \
     X(multi_add_handle) X(multi_assign) X(multi_cleanup) X(multi_info_read) \
     X(multi_init) X(multi_perform) X(multi_poll) X(multi_remove_handle) X(multi_setopt) \
-    X(multi_socket_action)
+    X(multi_socket_action) X(url) X(url_cleanup) X(url_get) X(url_set)
 /* clang-format on */
 
 struct curl_lib {

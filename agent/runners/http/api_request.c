@@ -3,10 +3,10 @@
 #include "common/base64.h"
 #include "common/dates.h"
 #include "common/http/header_tokens.h"
+#include "common/percent.h"
 #include "common/runner/upload.h"
 #include "common/trace_context.h"
 
-#include <ctype.h>
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdio.h>
@@ -105,28 +105,6 @@ static struct status option_put(struct options *all, enum option o, const char *
     return status_ok();
 }
 
-/* In place. False for a '%' without two digits, and for a NUL. */
-static bool percent_decode(char *text)
-{
-    char *to = text;
-    for (const char *at = text; *at != '\0'; at++, to++) {
-        if (*at != '%') {
-            *to = (char)(*at == '+' ? ' ' : *at);
-            continue;
-        }
-        if (!isxdigit((unsigned char)at[1]) || !isxdigit((unsigned char)at[2])) {
-            return false;
-        }
-        *to = (char)strtoul((const char[]){at[1], at[2], '\0'}, NULL, 16);
-        at += 2;
-        if (*to == '\0') {
-            return false;
-        }
-    }
-    *to = '\0';
-    return true;
-}
-
 static struct status query_read(char *query, unsigned allowed, struct options *out,
                                 struct errmsg *msg)
 {
@@ -139,7 +117,8 @@ static struct status query_read(char *query, unsigned allowed, struct options *o
         }
         enum option o = 0;
         TRY(option_find(allowed, name, &o, msg));
-        if (!percent_decode(value)) {
+        size_t size;
+        if (!percent_decode(value, &size) || strlen(value) != size) {
             return status_fail(msg, STATUS_INVALID, "%s: bad percent-encoding", name);
         }
         const bool is_number =

@@ -1,5 +1,6 @@
 #include "scheduler/web/api/message_json.h"
 
+#include "common/percent.h"
 #include "common/units.h"
 #include "scheduler/web/api/params.h"
 
@@ -196,8 +197,7 @@ static struct status parameter_read(char *name, struct json_in *out, struct errm
     }
     *out = (struct json_in){
         .kind = JSON_IN_STRING, .key = bytes_of(name, 0), .text = bytes_of(value, 0)};
-    if (!params_percent_decode(name, &out->key.size) ||
-        !params_percent_decode(value, &out->text.size)) {
+    if (!percent_decode(name, &out->key.size) || !percent_decode(value, &out->text.size)) {
         return status_fail(msg, STATUS_INVALID, "two digits must follow '%%'");
     }
     const struct message_field *f = field_find(query, out);

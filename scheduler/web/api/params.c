@@ -1,6 +1,7 @@
 #include "scheduler/web/api/params.h"
 
 #include "common/function/web_address.h"
+#include "common/percent.h"
 #include "common/units.h"
 #include "proto/log_cursor.h"
 #include "proto/log_search.h"
@@ -210,30 +211,11 @@ enum param param_find(param_set allowed, const char *name)
     return (enum param)i;
 }
 
-bool params_percent_decode(char *text, size_t *size)
-{
-    char *to = text;
-    for (const char *at = text; *at != '\0'; at++) {
-        if (*at != '%') {
-            *to++ = *at == '+' ? ' ' : *at;
-            continue;
-        }
-        if (!isxdigit((unsigned char)at[1]) || !isxdigit((unsigned char)at[2])) {
-            return false;
-        }
-        *to++ = (char)strtoul((const char[]){at[1], at[2], '\0'}, NULL, 16);
-        at += 2;
-    }
-    *to = '\0';
-    *size = (size_t)(to - text);
-    return true;
-}
-
 static struct status value_put(struct params *p, enum param which, char *text, struct errmsg *msg)
 {
     const struct param_row *row = &param_rows[which];
     size_t size;
-    if (!params_percent_decode(text, &size)) {
+    if (!percent_decode(text, &size)) {
         return status_fail(msg, STATUS_INVALID, "%s: two digits must follow '%%'", row->name);
     }
     if (row->kind == PARAM_IS_TEXT) {
@@ -287,7 +269,7 @@ struct status params_read(struct params *p, param_set allowed, const char *query
             *value++ = '\0';
         }
         size_t size;
-        bool decoded = params_percent_decode(name, &size) && strlen(name) == size;
+        bool decoded = percent_decode(name, &size) && strlen(name) == size;
         enum param which = decoded ? param_find(allowed, name) : PARAMS_COUNT;
         TRY(which == PARAMS_COUNT ? unknown_refuse(allowed, name, msg)
                                   : value_put(p, which, value, msg));

@@ -121,8 +121,6 @@ enum param param_find(param_set allowed, const char *name);
  * allowed, is given twice or is out of bounds; NOMEM. */
 NODISCARD struct status params_read(struct params *p, param_set allowed, const char *query,
                                     struct arena *a, struct errmsg *msg);
-/* In place; *size receives the new size. False for a '%' without two digits. */
-bool params_percent_decode(char *text, size_t *size);
 /* "" and `otherwise` for what is not given. */
 const char *params_text(const struct params *p, enum param which);
 uint64_t params_number(const struct params *p, enum param which, uint64_t otherwise);

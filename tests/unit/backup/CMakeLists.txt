@@ -7,6 +7,7 @@ skep_test(backup_objects_test SOURCES object_store_test.c LINK scheduler_backup 
 target_link_options(backup_objects_test PRIVATE LINKER:--wrap=fdopendir,--wrap=fsync,--wrap=unlinkat)
 skep_test(backup_target_test SOURCES target_test.c LINK scheduler_backup skep_config skep_common)
 skep_test(backup_s3_test SOURCES s3_test.c LINK scheduler_backup skep_config skep_common)
+skep_test(url_parts_test SOURCES url_parts_test.c LINK scheduler_backup skep_common)
 skep_test(backup_config_test SOURCES config_test.c LINK skep_config skep_common)
 skep_test(catalog_restore_test SOURCES catalog_restore_test.c LINK scheduler_state skep_digest skep_proto skep_common)
 skep_test(backup_restore_test SOURCES restore_test.c LINK scheduler_core skep_digest skep_proto skep_common)
