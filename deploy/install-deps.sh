@@ -12,7 +12,7 @@
 #   deploy/install-deps.sh --s3        also SeaweedFS, an S3 server, to test backups
 #   deploy/install-deps.sh --web       also npm's Express, to test web functions
 #   deploy/install-deps.sh --projects  also uv, Poetry, PDM, pnpm, Yarn, skopeo, a registry, MooseFS, NFS and Debian 13's runsc, to test deploys and volumes
-#   deploy/install-deps.sh --buildah   also buildah, to compare the images of Dockerfiles
+#   deploy/install-deps.sh --buildah   also buildah and skopeo, to compare the images of Dockerfiles and build steps
 #   deploy/install-deps.sh --opentelemetry  also OpenTelemetry's Python SDK, to test traces
 #   deploy/install-deps.sh --foreign   also an older glibc and Python, to imitate other distributions
 #   deploy/install-deps.sh --arm64     also clang, qemu, and Debian for arm64 with two kernels, to build and test for arm64
@@ -437,8 +437,10 @@ unpack_new_runsc() {
         with_sources "$cache/skep-runsc.apt" "$sources" unpack "$cache/skep-runsc" true runsc
     fi
 }
-if $with_projects; then
+if $with_projects || $with_buildah; then
     unpack "$cache/skep-registry" finish_registry skopeo docker-registry
+fi
+if $with_projects; then
     unpack "$cache/skep-moosefs" finish_moosefs moosefs-master moosefs-chunkserver moosefs-client
     unpack "$cache/skep-nfs" finish_nfs nfs-kernel-server
     unpack_new_runsc
