@@ -160,7 +160,7 @@ static void blockage_text(const struct blockage *b, char out[UNSTORED_TEXT_BYTES
 {
     (void)snprintf(out, UNSTORED_TEXT_BYTES,
                    "outputs of namespace %s cannot be stored, so no attempt starts: %s; free space "
-                   "with skep release, or raise limits.payloads",
+                   "with skep output delete, or raise limits.payloads",
                    b->space.text, b->why);
 }
 
