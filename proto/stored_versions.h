@@ -1,6 +1,6 @@
 /* The cluster versions that releases have stored. A stored log must replay by the rules that wrote
- * it, so the code that applies commands still compares the state's version with these. No other
- * code does: every running cluster has at least VERSION_OLDEST (proto/version.h).
+ * it, so the code that applies commands compares the state's version with all of these. Lint keeps
+ * other code from naming VERSION_OLDEST (proto/version.h) or less, which each cluster has.
  *
  * Thread: any; no shared state. */
 #ifndef PROTO_STORED_VERSIONS_H

@@ -12,6 +12,7 @@ import re
 import stat
 import subprocess
 import sys
+from pathlib import Path
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 
@@ -43,7 +44,19 @@ def includes(*names):
     return re.compile(r'^\s*#\s*include\s*[<"](?:' + "|".join(names) + r')[^>"]*[>"]', re.M)
 
 
+def old_gates() -> re.Pattern[str]:
+    """Matches the constant of a version that each cluster has, and a comparison of the cluster's version with a number."""
+    oldest = re.findall(r"VERSION_OLDEST = (\d+)", Path(HERE, "../../proto/version.h").read_text(encoding="utf-8"))[0]
+    numbers = "|".join(str(number) for number in range(1, int(oldest) + 1))
+    return re.compile(rf"\bVERSION_(?:{numbers})\b|cluster_version(?:\([^()]*\))?\s*[<>]=?\s*\d")
+
+
+# The code that applies stored commands, or reads stored states and files.
+STORED_DATA = re.compile(r"^(scheduler/state/|scheduler/core/(access/audit|cluster/backup_restore|model/migration)|scheduler/server/payload_adapter"
+                         r"|cli/commands/verb_restore|proto/stored_versions|simulations/|tests/)")
+
 RULES = [
+    Rule("old-gate", C_FILES, STORED_DATA, old_gates(), "each cluster has VERSION_OLDEST: delete the gate, or name a later version"),
     Rule("unbounded-copy", C_FILES, NO_C, calls("strcpy", "stpcpy", "strcat", "sprintf", "vsprintf", "gets"),
          "writes past the end when the input is longer than thought: snprintf, memcpy with a checked size or a buffer"),
     Rule("truncating-copy", C_FILES, NO_C, calls("strncpy", "strncat"),

@@ -126,6 +126,7 @@ class Bans(unittest.TestCase):
             "truncating-copy": "strncpy(a, b, 3);",
             "number-without-errors": "n = atoi(text);",
             "strtok": "p = strtok(text, s);",
+            "old-gate": "is_new = version >= VERSION_21;",
             "malloc": "p = strdup(text);",
             "signal-unsafe": "system(text);",
             "private-spawn": "posix_spawnp(&pid, name, NULL, NULL, argv, env);",
@@ -137,6 +138,11 @@ class Bans(unittest.TestCase):
 
     def test_names_that_only_contain_a_banned_one_pass(self):
         self.assertEqual(findings("cli/a.c", "mem_strdup(p);\nstrtok_r(a, b, c);\nops->malloc(p);\nraft_malloc(3);\n"), [])
+
+    def test_only_stored_data_has_old_gates(self):
+        self.assertEqual(findings("scheduler/state/a.c", "is_new = version >= VERSION_5;\n"), [])
+        self.assertEqual(findings("cli/a.c", "is_new = version >= VERSION_LATEST;\n"), [])
+        self.assertEqual(findings("scheduler/server/a.c", "is_new = core_cluster_version(c) >= 7;\n"), ["old-gate"])
 
     def test_only_the_module_cells_and_runners_spawn(self) -> None:
         for path in ("common/child_spawn.c", "agent/cell/common/a.c", "agent/runners/http/a.c"):
