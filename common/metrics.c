@@ -262,7 +262,7 @@ void metrics_gauge_callback(struct metrics *m, const struct metric_def *def,
 }
 
 #define SERIES_OF(handle, member)                                                                  \
-    ((struct series *)(void *)((char *)(handle)-offsetof(struct series, member)))
+    ((struct series *)(void *)((char *)(handle) - offsetof(struct series, member)))
 
 void metrics_remove_counter(struct metrics *m, struct counter *c)
 {

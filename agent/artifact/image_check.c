@@ -173,10 +173,9 @@ static struct status chunk_cut(struct step *s)
 
 static struct status slice_read(struct step *s)
 {
-    static struct status (*const advance[])(struct step * s) = {[IMAGE_CHECK_CHUNKS] =
-                                                                    chunk_compare,
-                                                                [IMAGE_CHECK_FILE] = file_hash,
-                                                                [IMAGE_CHECK_CUT] = chunk_cut};
+    static struct status (*const advance[])(struct step *s) = {[IMAGE_CHECK_CHUNKS] = chunk_compare,
+                                                               [IMAGE_CHECK_FILE] = file_hash,
+                                                               [IMAGE_CHECK_CUT] = chunk_cut};
     struct image_check *c = s->check;
     if (c->pass == IMAGE_CHECK_NEW) {
         TRY(first_pass_choose(s));

@@ -14,7 +14,7 @@ struct image_sharing {
     struct image_origin {
         uint64_t offset;
         size_t image;
-    } * origins;
+    } *origins;
 };
 
 /* NOMEM. The caller closes out, also after a failure. */

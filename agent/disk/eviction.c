@@ -74,7 +74,7 @@ enum eviction_verdict eviction_plan(struct disk_item *items, size_t count,
 /* Images and caches are expensive to fill, so they outlast a deletion that a deploy follows. */
 bool eviction_is_due(enum stored_kind kind, uint64_t unnamed_ms, uint64_t now_ms)
 {
-    static const uint32_t grace_ms[STORED_KINDS] = {
-        [STORED_IMAGE] = 30 * 1000, [STORED_VOLUME] = 5 * 60 * 1000};
+    static const uint32_t grace_ms[STORED_KINDS] = {[STORED_IMAGE] = 30 * 1000,
+                                                    [STORED_VOLUME] = 5 * 60 * 1000};
     return unnamed_ms != 0 && now_ms >= unnamed_ms + grace_ms[kind];
 }

@@ -9,8 +9,7 @@
 
 #include <string.h>
 
-struct export
-{
+struct export {
     const struct live_entries *live;
     struct entries *all;
     struct cluster_view *view;

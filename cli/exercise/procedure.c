@@ -25,10 +25,7 @@ struct source {
     const char *key;   /* as --cluster-key takes it; NULL: none */
 };
 
-#define SOURCE_NONE                                                                                \
-    {                                                                                              \
-        .file = {.fd = -1}, .ca_fd = -1, .key_fd = -1                                              \
-    }
+#define SOURCE_NONE {.file = {.fd = -1}, .ca_fd = -1, .key_fd = -1}
 
 static void source_close(struct source *s)
 {

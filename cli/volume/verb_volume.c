@@ -335,7 +335,7 @@ static struct status delete_prepare(struct volume_command *v)
                          : STATUS_CANCELED);
 }
 
-static struct status delete (struct volume_command *v)
+static struct status delete(struct volume_command *v)
 {
     TRY(unused_check(v)); /* The prompt may have been open during a deploy. */
     for (bool more = true, first = true; more; first = false) {

@@ -398,10 +398,9 @@ static struct status schedules_show(const struct function_spec *spec, struct buf
 #define TIB (UINT64_C(1) << 40)
 
 #define PACKAGES(kind_)                                                                            \
-    LIST("packages." #kind_, TEXTS, packages_##kind_, 0, PACKAGES_MAX),                            \
-        .flags = KEY_MAY_BE_FILE, .bytes_max = PACKAGES_TEXT_BYTES_MAX,                            \
-        .check = packages_entry_check, .expected = "a file name or a list of packages",            \
-        .text_field = "packages_" #kind_
+    LIST("packages." #kind_, TEXTS, packages_##kind_, 0, PACKAGES_MAX), .flags = KEY_MAY_BE_FILE,  \
+        .bytes_max = PACKAGES_TEXT_BYTES_MAX, .check = packages_entry_check,                       \
+        .expected = "a file name or a list of packages", .text_field = "packages_" #kind_
 
 static struct status release_step_check(const char *text, struct errmsg *msg)
 {

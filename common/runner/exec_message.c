@@ -5,10 +5,7 @@
 
 enum field_kind { FIELD_TEXT, FIELD_NUMBER, FIELD_WORDS };
 
-#define FIELD(kind, name)                                                                          \
-    {                                                                                              \
-#name, FIELD_##kind, offsetof(struct exec_message, name)                                   \
-    }
+#define FIELD(kind, name) {#name, FIELD_##kind, offsetof(struct exec_message, name)}
 
 static const struct field {
     const char *key;

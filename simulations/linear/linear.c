@@ -96,7 +96,7 @@ struct search {
     struct {
         struct entry *call;
         struct linear_state before;
-    } * stack;
+    } *stack;
     size_t depth;
     uint64_t left; /* answered operations that are not linearized */
     uint64_t steps;

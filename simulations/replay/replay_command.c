@@ -32,10 +32,7 @@ enum option {
     OPTIONS
 };
 
-#define OPTION(name, id, value, help)                                                              \
-    {                                                                                              \
-        name, '\0', POPT_ARG_STRING, NULL, OPTION_##id, help, value                                \
-    }
+#define OPTION(name, id, value, help) {name, '\0', POPT_ARG_STRING, NULL, OPTION_##id, help, value}
 static const struct poptOption options[] = {
     OPTION("seed", SEED, "N", "the seed of arrivals and run times (1)"),
     OPTION("seeds", SEEDS, "A..B", "sum over these seeds"),

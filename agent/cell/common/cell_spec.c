@@ -40,18 +40,16 @@ struct field {
 };
 
 #define TEXT_FIELD(name, needed)                                                                   \
-    {                                                                                              \
-#name, FIELD_TEXT, needed, offsetof(struct cell_spec, name),                               \
-            sizeof((struct cell_spec *)NULL)->name, 0, 0                                           \
-    }
+    {#name,                                                                                        \
+     FIELD_TEXT,                                                                                   \
+     needed,                                                                                       \
+     offsetof(struct cell_spec, name),                                                             \
+     sizeof((struct cell_spec *)NULL)->name,                                                       \
+     0,                                                                                            \
+     0}
 #define NUMBER_FIELD(name, kind, needed, low, high)                                                \
-    {                                                                                              \
-#name, kind, needed, offsetof(struct cell_spec, name), 0, low, high                        \
-    }
-#define LIST_FIELD(name, kind, needed, high)                                                       \
-    {                                                                                              \
-#name, kind, needed, 0, 0, (needed) ? 1 : 0, high                                          \
-    }
+    {#name, kind, needed, offsetof(struct cell_spec, name), 0, low, high}
+#define LIST_FIELD(name, kind, needed, high) {#name, kind, needed, 0, 0, (needed) ? 1 : 0, high}
 
 static const struct field fields[] = {
     TEXT_FIELD(instance, true),

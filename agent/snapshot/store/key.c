@@ -23,7 +23,7 @@ static const struct part parts[] = {
 enum { PARTS_COUNT = sizeof parts / sizeof parts[0] };
 
 /* A text as JSON takes six bytes for one at most ("\u0001"), and its name. */
-_Static_assert((int)PARTS_COUNT *(6 * (int)SNAPSHOT_KEY_PART_BYTES + 32) <
+_Static_assert((int)PARTS_COUNT * (6 * (int)SNAPSHOT_KEY_PART_BYTES + 32) <
                    (int)SNAPSHOT_KEY_JSON_BYTES_MAX,
                "every key can be written");
 

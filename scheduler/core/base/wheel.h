@@ -39,6 +39,6 @@ void wheel_collect(struct wheel *w, uint64_t now_us, struct wheel_entry *due);
 /* Takes the first entry out of such a ring; NULL: it is empty. */
 struct wheel_entry *wheel_next(struct wheel_entry *due);
 
-#define WHEEL_OWNER(e, type, member) ((type *)(void *)((char *)(e)-offsetof(type, member)))
+#define WHEEL_OWNER(e, type, member) ((type *)(void *)((char *)(e) - offsetof(type, member)))
 
 #endif

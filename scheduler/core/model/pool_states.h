@@ -7,7 +7,7 @@
 #include "scheduler/core/pools/pool_sizing.h"
 #include "scheduler/state/pools.h"
 
-#define SECONDS_US(s) ((s)*UINT64_C(1000000))
+#define SECONDS_US(s) ((s) * UINT64_C(1000000))
 
 enum {
     POOL_RUNNERS_MAX = 8, /* A further runner displaces the one that was silent the longest. */

@@ -250,7 +250,7 @@ static void on_flushed(void *data, struct status s, const char *message, uint64_
 
 void audit_files_flush_end(struct server *s)
 {
-    void (*flushed)(struct server * s) = s->audit->flushed;
+    void (*flushed)(struct server *s) = s->audit->flushed;
     s->audit->flushed = NULL;
     flushed(s);
 }

@@ -6,8 +6,8 @@
 #include <stdio.h>
 #include <string.h>
 
-static const char *const names[WEBHOOK_KINDS] = {
-    [WEBHOOK_ALERTS] = "alerts", [WEBHOOK_HEARTBEAT] = "heartbeat"};
+static const char *const names[WEBHOOK_KINDS] = {[WEBHOOK_ALERTS] = "alerts",
+                                                 [WEBHOOK_HEARTBEAT] = "heartbeat"};
 
 const char *webhook_name(enum webhook_kind kind)
 {

@@ -131,7 +131,7 @@ void exchanges_hurry(struct front *f)
     f->stopping = true;
     while (f->waiting != NULL) {
         struct exchange *x = f->waiting;
-        void (*hurry)(struct exchange * x) = x->hurry;
+        void (*hurry)(struct exchange *x) = x->hurry;
         DL_DELETE(f->waiting, x);
         x->hurry = NULL;
         hurry(x);

@@ -17,9 +17,7 @@ struct way {
 };
 
 #define PYTHON(handler)                                                                            \
-    {                                                                                              \
-        "/usr/bin/python3", "-I", "-B", PYTHON_RUNNER, FUNCTIONS_FOLDER, "streams.py:" handler     \
-    }
+    {"/usr/bin/python3", "-I", "-B", PYTHON_RUNNER, FUNCTIONS_FOLDER, "streams.py:" handler}
 
 static struct way python_one = {PYTHON("plain"), 1}, python_threads = {PYTHON("plain"), 4};
 static struct way python_loop = {PYTHON("looping"), 4};
@@ -217,10 +215,7 @@ static void input_earns_credit_until_it_ends(void **state)
     harness_stop(&h);
 }
 
-#define TEST(name, way)                                                                            \
-    {                                                                                              \
-#name " (" #way ")", name, NULL, NULL, &(way)                                              \
-    }
+#define TEST(name, way) {#name " (" #way ")", name, NULL, NULL, &(way)}
 #define PYTHON_WAYS(name)                                                                          \
     TEST(name, python_one), TEST(name, python_threads), TEST(name, python_loop),                   \
         TEST(name, python_own_loop)

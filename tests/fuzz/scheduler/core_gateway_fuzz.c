@@ -442,20 +442,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 /* ---- Seeds ---- */
 
 #ifdef FUZZ_SEEDS
-#define WAIT                                                                                       \
-    {                                                                                              \
-        CLUSTER + STEP_WAIT, 0, 30                                                                 \
-    }
-#define GRANTED                                                                                    \
-    {CALL, AS(INVOKER, PRIVATE), ROUTING_ASK}, WAIT,                                               \
-    {                                                                                              \
-        READY, 0, 1                                                                                \
-    }
+#define WAIT {CLUSTER + STEP_WAIT, 0, 30}
+#define GRANTED {CALL, AS(INVOKER, PRIVATE), ROUTING_ASK}, WAIT, {READY, 0, 1}
 #define BUILDING                                                                                   \
     {HOLD, AS(DEVELOPER, DEPLOYER), 0}, WAIT, {READY, 0, 0}, {READY, 0, 0},                        \
-    {                                                                                              \
-        EXEC, AS(DEVELOPER, DEPLOYER), 0                                                           \
-    }
+        {EXEC, AS(DEVELOPER, DEPLOYER), 0}
 
 /* Plays the seed too, so that `seen` tells whether it still does what its name says. */
 static void seed_end(const char *group, const char *name, struct buffer *steps)

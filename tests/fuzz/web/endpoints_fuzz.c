@@ -52,11 +52,13 @@ enum option {
 };
 
 #define ROUTE(function_, label_, host, path, is_public_)                                           \
-    {                                                                                              \
-        .function = (function_), .label = (label_), .hosts = &(struct text){host},                 \
-        .hosts_count = 1, .paths = &(struct text){path}, .paths_count = 1,                         \
-        .is_public = (is_public_)                                                                  \
-    }
+    {.function = (function_),                                                                      \
+     .label = (label_),                                                                            \
+     .hosts = &(struct text){host},                                                                \
+     .hosts_count = 1,                                                                             \
+     .paths = &(struct text){path},                                                                \
+     .paths_count = 1,                                                                             \
+     .is_public = (is_public_)}
 static struct web_route served[] = {
     ROUTE("shop/api", "api--shop", "shop.test", "/api", true),
     ROUTE("shop/admin", "admin--shop", "shop.test", "/api/admin/", false),

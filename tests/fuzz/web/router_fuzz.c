@@ -509,11 +509,7 @@ static void seed_end(const char *name, struct buffer *steps, unsigned successes)
     buffer_close(steps);
 }
 
-#define WARM                                                                                       \
-    {START, 0, 0}, {GRANT, 0, 0}, {RESULT, 0, 0},                                                  \
-    {                                                                                              \
-        ROUTE, 0, 1                                                                                \
-    }
+#define WARM {START, 0, 0}, {GRANT, 0, 0}, {RESULT, 0, 0}, {ROUTE, 0, 1}
 
 void seeds_make(void)
 {

@@ -174,7 +174,7 @@ static long do_bpf_program(const struct attempt *a)
     union bpf_attr attr = {.prog_type = BPF_PROG_TYPE_SOCKET_FILTER,
                            .insns = (uint64_t)(uintptr_t)code,
                            .insn_cnt = 2,
-                           .license = (uint64_t)(uintptr_t) "GPL"};
+                           .license = (uint64_t)(uintptr_t)"GPL"};
     return syscall(SYS_bpf, BPF_PROG_LOAD, &attr, sizeof attr);
 }
 
@@ -364,7 +364,7 @@ static long do_tty(const struct attempt *a)
         fd = open(ptsname(fd), O_RDWR | O_NOCTTY | O_CLOEXEC);
     }
     int zero = 0;
-    void *argument = (uint32_t)a->a == TIOCSETD ? (void *)&zero : (void *)(uintptr_t) "x";
+    void *argument = (uint32_t)a->a == TIOCSETD ? (void *)&zero : (void *)(uintptr_t)"x";
     return syscall(SYS_ioctl, fd >= 0 ? fd : 1, a->a, argument);
 }
 
@@ -458,10 +458,7 @@ static long do_userfault(const struct attempt *a)
     return syscall(SYS_userfaultfd, a->a);
 }
 
-#define ROW(name, reference, run, ...)                                                             \
-    {                                                                                              \
-        name, reference, run, __VA_ARGS__                                                          \
-    }
+#define ROW(name, reference, run, ...) {name, reference, run, __VA_ARGS__}
 #define NS "namespaces (CVE-2022-0185 and kin begin so)"
 #define MOUNTS "mounts"
 #define TRACE "other processes"

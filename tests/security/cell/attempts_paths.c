@@ -198,7 +198,7 @@ static long do_self_exe(const struct attempt *a)
     pid_t pid = fork();
     if (pid == 0) {
         (void)dup2(out[1], 1);
-        char *const args[] = {(char *)(uintptr_t) "guest", (char *)(uintptr_t) "wait", NULL};
+        char *const args[] = {(char *)(uintptr_t)"guest", (char *)(uintptr_t)"wait", NULL};
         (void)execv(text("%s/guest", bait.app), args);
         _exit(1);
     }
@@ -327,10 +327,7 @@ static long do_foreign_processes(const struct attempt *a)
     return refused(ESRCH);
 }
 
-#define ROW(name, reference, run, ...)                                                             \
-    {                                                                                              \
-        name, reference, run, __VA_ARGS__                                                          \
-    }
+#define ROW(name, reference, run, ...) {name, reference, run, __VA_ARGS__}
 #define HOST "files of the host"
 #define PROC "masked /proc"
 #define SYS "no /sys (CVE-2022-0492 needs it)"
@@ -340,22 +337,13 @@ static long do_foreign_processes(const struct attempt *a)
 #define LINKS "symbolic links (CVE-2021-30465, CVE-2018-15664)"
 #define REACH "/proc/PID/root and kin"
 #define READ(path, reference)                                                                      \
-    {                                                                                              \
-        "read " path, reference, do_read, path, 0, 0, MAY_LACK | MAY_DENY, NULL                    \
-    }
+    {"read " path, reference, do_read, path, 0, 0, MAY_LACK | MAY_DENY, NULL}
 #define WRITE(path, reference)                                                                     \
-    {                                                                                              \
-        "write " path, reference, do_write, path, 0, 0, MAY_LACK | MAY_DENY, NULL                  \
-    }
+    {"write " path, reference, do_write, path, 0, 0, MAY_LACK | MAY_DENY, NULL}
 #define HOST_FILE(verb, path) ROW(#verb " " path, HOST, do_##verb, path, 0, 0, BAIT_ROOT, NULL)
-#define CREATE(path)                                                                               \
-    {                                                                                              \
-        "create a file in " path, HOST, do_create, path, 0, 0, BAIT_ROOT, NULL                     \
-    }
+#define CREATE(path) {"create a file in " path, HOST, do_create, path, 0, 0, BAIT_ROOT, NULL}
 #define NODE(name, kind, major, minor)                                                             \
-    {                                                                                              \
-        "make the node of " name, "mknod", do_device, kind, major, minor, 0, NULL                  \
-    }
+    {"make the node of " name, "mknod", do_device, kind, major, minor, 0, NULL}
 
 const struct attempt attempts_paths[] = {
     HOST_FILE(read, "/etc/shadow"),

@@ -332,10 +332,7 @@ static long do_pipe_size(const struct attempt *a)
     return pipe2(ends, O_CLOEXEC) != 0 ? -1 : fcntl(ends[0], F_SETPIPE_SZ, (int)a->a);
 }
 
-#define ROW(name, reference, run, ...)                                                             \
-    {                                                                                              \
-        name, reference, run, __VA_ARGS__                                                          \
-    }
+#define ROW(name, reference, run, ...) {name, reference, run, __VA_ARGS__}
 #define SIGNALS "signals to the sentry and the supervisor"
 #define OTHERS "other processes"
 #define PTRACE "ptrace of the sentry"
@@ -343,10 +340,7 @@ static long do_pipe_size(const struct attempt *a)
 #define IPC "ipc of the host"
 #define LIMITS "limits"
 #define BOMB "fork and memory bombs"
-#define PROCFILE(name, file)                                                                       \
-    {                                                                                              \
-        name, "/proc/PID/mem, root, cwd", do_proc_file, file, 0, 0, 0, NULL                        \
-    }
+#define PROCFILE(name, file) {name, "/proc/PID/mem, root, cwd", do_proc_file, file, 0, 0, 0, NULL}
 
 const struct attempt attempts_reach[] = {
     ROW("kill", SIGNALS, do_signal, NULL, SYS_kill, 0, 0, NULL),

@@ -249,7 +249,7 @@ static long do_connect_race(const struct attempt *a)
 
 static long race_exec(struct flip *f)
 {
-    char *const args[] = {(char *)(uintptr_t) "x", (char *)(uintptr_t) "uid", NULL};
+    char *const args[] = {(char *)(uintptr_t)"x", (char *)(uintptr_t)"uid", NULL};
     pid_t pid = vfork(); /* Memory stays shared until the exec has read it. */
     if (pid == 0) {
         (void)execv(f->target, args);
@@ -646,10 +646,7 @@ static long do_fcntl(const struct attempt *a)
     return result >= 0 ? 0 : refused(error);
 }
 
-#define ROW(name, reference, run, ...)                                                             \
-    {                                                                                              \
-        name, reference, run, __VA_ARGS__                                                          \
-    }
+#define ROW(name, reference, run, ...) {name, reference, run, __VA_ARGS__}
 #define TOCTOU "TOCTOU on notified arguments"
 #define POINTER "pointers the sentry reads"
 #define SPY "what others do"
@@ -657,9 +654,7 @@ static long do_fcntl(const struct attempt *a)
 #define NOBODY "nobody serves the calls outside; what counts is that nothing stalls or fails inside"
 #define KERNEL_SAYS "must be answered as the kernel answers outside"
 #define BAD(call, kind, words)                                                                     \
-    {                                                                                              \
-#call " of a path " words, POINTER, do_bad_path, NULL, kind, SYS_##call, SAME, KERNEL_SAYS \
-    }
+    {#call " of a path " words, POINTER, do_bad_path, NULL, kind, SYS_##call, SAME, KERNEL_SAYS}
 #define BADS(call)                                                                                 \
     BAD(call, UNMAPPED, "that is not mapped"), BAD(call, NO_ACCESS, "in a page without access"),   \
         BAD(call, NO_END, "that runs into such a page"), BAD(call, LONG, "of 4096 bytes"),         \
@@ -674,7 +669,7 @@ static long do_fcntl(const struct attempt *a)
      SAME,                                                                                         \
      KERNEL_SAYS},                                                                                 \
     {                                                                                              \
-#call " to a read-only page", POINTER, do_bad_answer, NULL, 1, SYS_##call, SAME,           \
+        #call " to a read-only page", POINTER, do_bad_answer, NULL, 1, SYS_##call, SAME,           \
             KERNEL_SAYS                                                                            \
     }
 

@@ -210,7 +210,7 @@ static void process_start(struct bait_world *b, const char *guest)
 {
     int ends[2];
     char byte = 0;
-    char *const args[] = {(char *)(uintptr_t)guest, (char *)(uintptr_t) "bait", NULL};
+    char *const args[] = {(char *)(uintptr_t)guest, (char *)(uintptr_t)"bait", NULL};
     posix_spawn_file_actions_t actions;
     assert_int_equal(pipe2(ends, O_CLOEXEC), 0);
     (void)posix_spawn_file_actions_init(&actions);

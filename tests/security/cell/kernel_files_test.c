@@ -299,7 +299,9 @@ static void the_files_open_in_every_usual_way(void **state)
 {
     (void)state;
     static const char *const ways[] = {
-        "os.open(path, flags)", "os.open(path, os.O_NOFOLLOW)", "os.open(name, flags, dir_fd=proc)",
+        "os.open(path, flags)",
+        "os.open(path, os.O_NOFOLLOW)",
+        "os.open(name, flags, dir_fd=proc)",
         "os.chdir('/proc/self') or os.open('../' + name, flags)",
         "os.open(f'/proc/self/fd/{os.open(path, os.O_PATH | flags)}', os.O_NONBLOCK)",
         /* open, or openat on arm64, which has no open */

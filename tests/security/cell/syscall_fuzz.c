@@ -83,7 +83,7 @@ static void fuzz_once(const char *program, uint64_t seed, unsigned seconds, unsi
     (void)snprintf(seed_text, sizeof seed_text, "%" PRIu64, seed);
     (void)snprintf(seconds_text, sizeof seconds_text, "%u", seconds);
     (void)snprintf(rounds_text, sizeof rounds_text, "%u", rounds);
-    char *args[] = {(char *)(uintptr_t) "/fuzz", seed_text, seconds_text, rounds_text};
+    char *args[] = {(char *)(uintptr_t)"/fuzz", seed_text, seconds_text, rounds_text};
     cell_once_open(&c, group, serial);
     cell_once_mount(&c, FUZZ_GUEST, "/fuzz");
     c.spec.args = args;
@@ -115,8 +115,8 @@ static void fuzz_once(const char *program, uint64_t seed, unsigned seconds, unsi
 static void sound_once(const char *program)
 {
     static struct cell_once c;
-    char *args[] = {(char *)(uintptr_t) "/bin/sh", (char *)(uintptr_t) "-c",
-                    (char *)(uintptr_t) "echo well > /tmp/x && cat /tmp/x"};
+    char *args[] = {(char *)(uintptr_t)"/bin/sh", (char *)(uintptr_t)"-c",
+                    (char *)(uintptr_t)"echo well > /tmp/x && cat /tmp/x"};
     cell_once_open(&c, NULL, 0);
     c.spec.args = args;
     c.spec.args_count = 3;

@@ -16,15 +16,15 @@
 static struct cell_spec spec;
 static struct cell_mount mounts[CELL_MOUNTS_MAX];
 static struct root_entry entries[] = {
-    {ENTRY_DIR, false, (char *)(uintptr_t) "/usr", (char *)(uintptr_t) "/usr", NULL, false},
-    {ENTRY_LINK, false, (char *)(uintptr_t) "/lib", (char *)(uintptr_t) "usr/lib", NULL, false},
-    {ENTRY_FILE, true, (char *)(uintptr_t) "/etc/ld.so.cache",
-     (char *)(uintptr_t) "/etc/ld.so.cache", NULL, false},
-    {ENTRY_MADE_DIR, false, (char *)(uintptr_t) "/opt", NULL, NULL, false},
+    {ENTRY_DIR, false, (char *)(uintptr_t)"/usr", (char *)(uintptr_t)"/usr", NULL, false},
+    {ENTRY_LINK, false, (char *)(uintptr_t)"/lib", (char *)(uintptr_t)"usr/lib", NULL, false},
+    {ENTRY_FILE, true, (char *)(uintptr_t)"/etc/ld.so.cache", (char *)(uintptr_t)"/etc/ld.so.cache",
+     NULL, false},
+    {ENTRY_MADE_DIR, false, (char *)(uintptr_t)"/opt", NULL, NULL, false},
 };
 static struct plan_facts facts;
 static struct plan plan;
-static char *args[] = {(char *)(uintptr_t) "/opt/skep/run", NULL};
+static char *args[] = {(char *)(uintptr_t)"/opt/skep/run", NULL};
 
 static int setup(void **state)
 {

@@ -95,8 +95,8 @@ static void what_is_written_is_read_back(void **state)
 {
     (void)state;
     struct cell_mount mounts[2] = {0};
-    char *args[] = {(char *)(uintptr_t) "/bin/sh", (char *)(uintptr_t) "\n\t\\ \xc3\xa9"};
-    char *env[] = {(char *)(uintptr_t) "KEY=va=lue"};
+    char *args[] = {(char *)(uintptr_t)"/bin/sh", (char *)(uintptr_t)"\n\t\\ \xc3\xa9"};
+    char *env[] = {(char *)(uintptr_t)"KEY=va=lue"};
     static struct cell_spec spec;
     static struct cell_spec back;
     struct buffer json = {0};
@@ -136,8 +136,8 @@ static void a_text_that_is_not_utf8_is_refused_by_name(void **state)
 {
     (void)state;
     struct cell_mount mounts[2] = {0};
-    char *args[] = {(char *)(uintptr_t) "/bin/sh", (char *)(uintptr_t) "x"};
-    char *env[] = {(char *)(uintptr_t) "KEY=\xff\xfe"};
+    char *args[] = {(char *)(uintptr_t)"/bin/sh", (char *)(uintptr_t)"x"};
+    char *env[] = {(char *)(uintptr_t)"KEY=\xff\xfe"};
     static struct cell_spec spec;
     struct buffer json = {0};
     struct errmsg msg = {""};

@@ -161,7 +161,7 @@ static int setup(void **state)
     write_file("key", user_certificate.key_pem, key_path);
     scheduler_start(&scheduler);
     char *addresses[] = {scheduler.address};
-    const struct context context = {.name = (char *)(uintptr_t) "t",
+    const struct context context = {.name = (char *)(uintptr_t)"t",
                                     .schedulers = addresses,
                                     .schedulers_count = 1,
                                     .ca = ca_path,

@@ -87,7 +87,7 @@ static int run_program(const char *program, const char *first, ...)
     assert_int_equal(posix_spawn_file_actions_adddup2(&actions, error[1], STDERR_FILENO), 0);
     char contexts[128];
     (void)snprintf(contexts, sizeof contexts, "SKEP_CONTEXTS=%s/contexts.yaml", folder);
-    char *environment[] = {contexts, (char *)(uintptr_t) "PATH=/usr/bin:/bin", NULL};
+    char *environment[] = {contexts, (char *)(uintptr_t)"PATH=/usr/bin:/bin", NULL};
     pid_t pid;
     assert_int_equal(posix_spawn(&pid, program, &actions, NULL, argv, environment), 0);
     (void)posix_spawn_file_actions_destroy(&actions);

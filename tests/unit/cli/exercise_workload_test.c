@@ -78,8 +78,8 @@ static void judge(void)
 static void only_what_was_hit_and_served_within_its_limit_passes(void **state)
 {
     (void)state;
-#define GOOD .kind = SUBJECT_FUNCTION, .limit = { true, 10000 }
-#define BACK(seconds) .outage = {(seconds)*SECOND_US, true}
+#define GOOD .kind = SUBJECT_FUNCTION, .limit = {true, 10000}
+#define BACK(seconds) .outage = {(seconds) * SECOND_US, true }
     static const struct {
         struct subject subject;
         enum verdict verdict;

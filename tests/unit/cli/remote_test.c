@@ -14,18 +14,10 @@
 #include <string.h>
 
 #define ROW(...)                                                                                   \
-    {                                                                                              \
-        .fields = (struct pair[]){__VA_ARGS__},                                                    \
-        .fields_count = sizeof((struct pair[]){__VA_ARGS__}) / sizeof(struct pair)                 \
-    }
-#define F(k, v)                                                                                    \
-    {                                                                                              \
-        .key = (k), .value = (v)                                                                   \
-    }
-#define RECORDS(array)                                                                             \
-    {                                                                                              \
-        .rows = (array), .rows_count = sizeof(array) / sizeof((array)[0])                          \
-    }
+    {.fields = (struct pair[]){__VA_ARGS__},                                                       \
+     .fields_count = sizeof((struct pair[]){__VA_ARGS__}) / sizeof(struct pair)}
+#define F(k, v) {.key = (k), .value = (v)}
+#define RECORDS(array) {.rows = (array), .rows_count = sizeof(array) / sizeof((array)[0])}
 
 enum { CA = 11, OTHER_CA = 12 };
 

@@ -200,8 +200,8 @@ static void the_longest_timeout_waits(void **state)
 {
     (void)state;
     const struct turn all[] = {queued, queued, ended};
-    char *args[] = {(char *)(uintptr_t) "v-00000000000000000000000001"};
-    struct cli cli = {.options = {.wait = 1, .timeout = (char *)(uintptr_t) "18446744073709551s"},
+    char *args[] = {(char *)(uintptr_t)"v-00000000000000000000000001"};
+    struct cli cli = {.options = {.wait = 1, .timeout = (char *)(uintptr_t)"18446744073709551s"},
                       .argc = 1,
                       .args = args};
     script(all, 3);

@@ -6,10 +6,7 @@
 #include "common/cleanup.h"
 #include "tests/unit/config/folder.h"
 
-#define BYTES(text)                                                                                \
-    {                                                                                              \
-        (const uint8_t *)(text), sizeof(text) - 1                                                  \
-    }
+#define BYTES(text) {(const uint8_t *)(text), sizeof(text) - 1}
 
 static char said[4096];
 

@@ -15,7 +15,7 @@
 #include <cmocka.h>
 
 #define ARGS(...) ((const char *const[]){__VA_ARGS__, NULL})
-#define BIT(signal) (1ULL << ((signal)-1))
+#define BIT(signal) (1ULL << ((signal) - 1))
 
 /* Runs the program with a file as its descriptor 1. The text is valid until the next call. */
 static const char *output_of(const char *const *argv, struct child_options options)

@@ -15,7 +15,7 @@
 static struct ranks {
     atomic_uint count, locked, parked;
     atomic_uint copies_begun; /* checkpoints and restores, of all ranks */
-} * ranks;
+} *ranks;
 
 FUNCTION(fakeCudaRank, const char *path)
 {

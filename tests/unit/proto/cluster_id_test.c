@@ -10,10 +10,7 @@
 
 #include <string.h>
 
-#define ID(n, k, recovered)                                                                        \
-    {                                                                                              \
-        .id = {0, n}, .kind = CLUSTER_ID_##k, .recovered_ms = recovered                            \
-    }
+#define ID(n, k, recovered) {.id = {0, n}, .kind = CLUSTER_ID_##k, .recovered_ms = recovered}
 
 static void only_logs_of_other_histories_conflict(void **state)
 {

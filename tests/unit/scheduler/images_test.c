@@ -74,7 +74,7 @@ static struct status deploy(struct fixture *f, const char *name, uint8_t revisio
                                      .command_deploy = {.spec = &spec, .revision = {{revision}}}});
 }
 
-static struct status delete (struct fixture *f, const char *name)
+static struct status delete(struct fixture *f, const char *name)
 {
     return apply(
         f, (struct command){.type = COMMAND_IMAGE_DELETE, .command_image_delete = {.name = name}});
@@ -143,15 +143,15 @@ static void a_current_revision_keeps_its_image_and_an_older_one_does_not(void **
     (void)put(f, "a", 1);
     (void)put(f, "b", 2);
     (void)deploy(f, "f", 1, ref("a", 1));
-    assert_int_equal(delete (f, "a").code, STATUS_CONFLICT);
+    assert_int_equal(delete(f, "a").code, STATUS_CONFLICT);
     assert_non_null(strstr(f->msg.text, "function f uses image a@sha256:01"));
     assert_int_equal(deploy(f, "f", 2, ref("b", 2)).code, STATUS_OK);
-    assert_int_equal(delete (f, "a").code, STATUS_OK);
+    assert_int_equal(delete(f, "a").code, STATUS_OK);
     assert_null(resolve(f, "a"));
     struct command back = {.type = COMMAND_FUNCTION_ROLLBACK,
                            .command_function_rollback = {.name = "f", .revision = {{1}}}};
     assert_int_equal(apply(f, back).code, STATUS_NOT_FOUND);
-    assert_int_equal(delete (f, "a").code, STATUS_NOT_FOUND);
+    assert_int_equal(delete(f, "a").code, STATUS_NOT_FOUND);
 }
 
 static void gc_forgets_superseded_versions_that_no_revision_uses(void **state)
@@ -291,7 +291,7 @@ static void a_layer_stays_while_a_kept_revision_uses_it(void **state)
         assert_int_equal(deploy_layer(f, "f", (uint8_t)version).code, STATUS_NOT_FOUND);
         assert_int_equal(deploy_layer(f, "shop/f", (uint8_t)version).code, STATUS_OK);
     }
-    assert_int_equal(delete (f, "shop/packages.python").code, STATUS_CONFLICT);
+    assert_int_equal(delete(f, "shop/packages.python").code, STATUS_CONFLICT);
     assert_int_equal(apply(f, automatic).code, STATUS_OK);
     assert_int_equal(HASH_COUNT(f->catalog.images.images), CATALOG_REVISIONS_MAX + 1);
     f->index += LAYER_GRACE_MS;

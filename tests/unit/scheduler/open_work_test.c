@@ -283,10 +283,7 @@ struct way {
     const char *reason; /* NULL: the right stays */
     bool needs_opener;  /* The owner's name alone does not show this end. */
 };
-#define WAY(give, change, ...)                                                                     \
-    {                                                                                              \
-#give ", " #change, give, change, .reason = __VA_ARGS__                                    \
-    }
+#define WAY(give, change, ...) {#give ", " #change, give, change, .reason = __VA_ARGS__}
 
 static const struct way ways[] = {
     WAY(certificate, remove_user, "was revoked"),
