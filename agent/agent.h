@@ -30,9 +30,8 @@ struct agent;
 
 /* config and paths are borrowed for the agent's life. CONFLICT when another agent has the data
  * folder; on failure nothing is left open, but the loop must be run until it is empty. */
-NODISCARD struct status agent_open(struct agent **out, uv_loop_t *loop,
-                                   const struct agent_config *config,
-                                   const struct agent_paths *paths, struct errmsg *msg);
+struct status agent_open(struct agent **out, uv_loop_t *loop, const struct agent_config *config,
+                         const struct agent_paths *paths, struct errmsg *msg);
 /* Prepares a stop that loses no invoke and no result. Call it every AGENT_EXIT_STEP_MS until it
  * returns true, then call agent_stop. at_once ends the wait. Results that remain are logged. */
 bool agent_may_stop(struct agent *a, bool at_once);

@@ -130,16 +130,16 @@ void agent_shield(struct agent *a);
 
 /* ---- encryption.c ---- */
 /* After the stores and the instance table have opened, and before the adoption. */
-NODISCARD struct status encryption_open(struct agent *a, struct errmsg *msg);
+struct status encryption_open(struct agent *a, struct errmsg *msg);
 void encryption_tick(struct agent *a);
 /* Moves the idle stores into the mounted vault. Errors as of code_store_move. */
-NODISCARD struct status encryption_move(struct agent *a, struct errmsg *msg);
+struct status encryption_move(struct agent *a, struct errmsg *msg);
 /* The leader has said whether the cluster has a key. */
 void encryption_key_heard(struct agent *a, bool present);
 
 /* ---- repair.c ---- */
 /* After the self check has opened. NOMEM. */
-NODISCARD struct status repair_open(struct agent *a, struct errmsg *msg);
+struct status repair_open(struct agent *a, struct errmsg *msg);
 void repair_close(struct repair *r, void (*closed)(void *data), void *data);
 void repair_tick(struct agent *a);
 /* Returns why the node's storage allows no start, or NULL. Borrowed until the next check. */
@@ -148,7 +148,7 @@ const char *repair_fault(const struct agent *a);
 bool repair_check(struct agent *a);
 
 /* ---- own_faults.c ---- */
-NODISCARD struct status own_faults_open(struct agent *a, struct errmsg *msg);
+struct status own_faults_open(struct agent *a, struct errmsg *msg);
 void own_faults_close(struct agent *a);
 /* Obeys and answers a drill. from_leader: it is the present leader's. */
 void own_faults_take(struct agent *a, uint64_t peer, const struct message *m, bool from_leader);

@@ -32,7 +32,7 @@ struct agent_counts {
 
 struct agent_metrics;
 
-NODISCARD struct status agent_metrics_open(struct agent_metrics **out);
+struct status agent_metrics_open(struct agent_metrics **out);
 void agent_metrics_close(struct agent_metrics *s);
 /* Counts a start that took so long until the instance was ready. */
 void agent_metrics_started(struct agent_metrics *s, uint64_t startup_us);
@@ -46,7 +46,7 @@ void agent_metrics_gpu_holders(struct agent_metrics *s, const struct gpu_invento
 /* Sets the walls of cells that this machine does without; once, at the start. */
 void agent_metrics_walls(struct agent_metrics *s, wall_set not_needed);
 /* Appends the exposition text. NOMEM. */
-NODISCARD struct status agent_metrics_print(struct agent_metrics *s,
-                                            const struct agent_counts *counts, struct buffer *out);
+struct status agent_metrics_print(struct agent_metrics *s, const struct agent_counts *counts,
+                                  struct buffer *out);
 
 #endif

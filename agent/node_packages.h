@@ -23,8 +23,8 @@ struct node_packages_config {
 };
 
 /* NOMEM. */
-NODISCARD struct status node_packages_open(struct node_packages **out,
-                                           const struct node_packages_config *config);
+struct status node_packages_open(struct node_packages **out,
+                                 const struct node_packages_config *config);
 /* closed is called once no search runs, which may be at once. */
 void node_packages_close(struct node_packages *p, void (*closed)(void *data), void *data);
 /* Call it about once a second. leader: a connection that takes inventories; 0: there is none. */

@@ -10,7 +10,7 @@
 struct plaintext;
 
 /* data: the agent's data directory, which the stores have left; borrowed. NOMEM. */
-NODISCARD struct status plaintext_open(struct plaintext **out, uv_loop_t *loop, const char *data);
+struct status plaintext_open(struct plaintext **out, uv_loop_t *loop, const char *data);
 /* `closed` may be called at once. */
 void plaintext_close(struct plaintext *p, void (*closed)(void *data), void *data);
 

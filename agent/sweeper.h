@@ -27,7 +27,7 @@ struct sweeper_config {
 };
 
 /* NOMEM. */
-NODISCARD struct status sweeper_open(struct sweeper **out, const struct sweeper_config *config);
+struct status sweeper_open(struct sweeper **out, const struct sweeper_config *config);
 /* Sends nothing from here on. Calls closed once it is freed, perhaps from inside. */
 void sweeper_close(struct sweeper *s, void (*closed)(void *data), void *data);
 /* Takes retention_ms of the leader's `lead`. */

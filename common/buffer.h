@@ -35,13 +35,13 @@ struct buffer {
 void buffer_close(struct buffer *b);
 
 /* Makes room for `more` further bytes. NOMEM; unchanged then. */
-NODISCARD struct status buffer_reserve(struct buffer *b, size_t more);
+struct status buffer_reserve(struct buffer *b, size_t more);
 
 /* Appends a copy. NOMEM; unchanged then. */
-NODISCARD struct status buffer_append(struct buffer *b, const void *data, size_t size);
+struct status buffer_append(struct buffer *b, const void *data, size_t size);
 
 /* Appends formatted text without its terminating NUL. NOMEM; unchanged then. */
-NODISCARD struct status buffer_printf(struct buffer *b, const char *format, ...)
+struct status buffer_printf(struct buffer *b, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
 /* Drops the first n bytes, moving the rest down. n is at most size. */
@@ -70,11 +70,11 @@ struct bytes reader_bytes(struct reader *r, size_t size);
 struct bytes reader_blob(struct reader *r, size_t max);
 
 /* The writing half, little-endian; NOMEM leaves the buffer unchanged. */
-NODISCARD struct status buffer_put_u8(struct buffer *b, uint8_t value);
-NODISCARD struct status buffer_put_u16(struct buffer *b, uint16_t value);
-NODISCARD struct status buffer_put_u32(struct buffer *b, uint32_t value);
-NODISCARD struct status buffer_put_u64(struct buffer *b, uint64_t value);
+struct status buffer_put_u8(struct buffer *b, uint8_t value);
+struct status buffer_put_u16(struct buffer *b, uint16_t value);
+struct status buffer_put_u32(struct buffer *b, uint32_t value);
+struct status buffer_put_u64(struct buffer *b, uint64_t value);
 /* A u32 length and the bytes. */
-NODISCARD struct status buffer_put_blob(struct buffer *b, struct bytes blob);
+struct status buffer_put_blob(struct buffer *b, struct bytes blob);
 
 #endif

@@ -26,9 +26,8 @@ struct child_options {
 };
 
 /* A program without a slash is looked up in the parent's PATH. A failure also sets errno. */
-NODISCARD struct status child_spawn(const char *program, const char *const *argv,
-                                    const struct child_options *options, pid_t *pid,
-                                    struct errmsg *msg);
+struct status child_spawn(const char *program, const char *const *argv,
+                          const struct child_options *options, pid_t *pid, struct errmsg *msg);
 /* Blocks until the child ends. Returns its wait status, which is 0 for success, or -1 with
  * errno. */
 int child_wait(pid_t pid);

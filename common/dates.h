@@ -30,10 +30,10 @@ void date_of_unix(uint64_t unix_s, struct date *out);
  * milliseconds) and +HH:MM or -HH:MM instead of Z. Also without seconds, with a comma before the
  * fraction, +HHMM, +HH, UTC or GMT, and @SECONDS since 1970. INVALID, quoting the text; *out is
  * written only on success. */
-NODISCARD struct status date_parse(const char *text, uint64_t *unix_ms, struct errmsg *msg);
+struct status date_parse(const char *text, uint64_t *unix_ms, struct errmsg *msg);
 /* For a time near the present. INVALID if its number is plainly in another unit: seconds
  * or a delay read as a date before March 1973, microseconds as a date after the year 5000. */
-NODISCARD struct status date_check_unit(uint64_t unix_ms, struct errmsg *msg);
+struct status date_check_unit(uint64_t unix_ms, struct errmsg *msg);
 /* 2027-01-31T08:30:00Z and a NUL. */
 enum { DATE_STRING_BYTES = 21 };
 void date_format(uint64_t unix_ms, char out[DATE_STRING_BYTES]);

@@ -14,7 +14,7 @@ struct digests {
 };
 
 /* NOMEM. */
-NODISCARD static inline struct status digests_add(struct digests *l, const struct digest *d)
+static inline struct status digests_add(struct digests *l, const struct digest *d)
 {
     struct digest *items = mem_grow(l->items, l->count, &l->capacity, sizeof *items);
     if (items == NULL) {

@@ -29,14 +29,13 @@ enum { FAULT_SET_ALL = (1 << FAULT_KINDS_COUNT_) - 1, FAULT_SET_TEXT_BYTES = 96 
 
 const char *fault_kind_name(enum fault_kind kind);
 /* INVALID, with the names that exist. */
-NODISCARD struct status fault_kind_find(const char *name, size_t size, enum fault_kind *out,
-                                        struct errmsg *msg);
+struct status fault_kind_find(const char *name, size_t size, enum fault_kind *out,
+                              struct errmsg *msg);
 
 /* Adds a fault, or every fault for "all", to the set. INVALID. */
-NODISCARD struct status fault_set_add(uint32_t *set, const char *name, size_t size,
-                                      struct errmsg *msg);
+struct status fault_set_add(uint32_t *set, const char *name, size_t size, struct errmsg *msg);
 /* Reads "none", or names as fault_set_add takes them, separated by commas. INVALID. */
-NODISCARD struct status fault_set_parse(const char *text, uint32_t *out, struct errmsg *msg);
+struct status fault_set_parse(const char *text, uint32_t *out, struct errmsg *msg);
 /* "net.cut, net.slow"; "" for the empty set. */
 void fault_set_format(uint32_t set, char out[FAULT_SET_TEXT_BYTES]);
 

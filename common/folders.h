@@ -25,14 +25,13 @@ static inline bool path_is_below(const char *path, const char *directory)
 
 /* Makes the folders above the path that are missing, for everybody to pass through whatever the
  * umask. What is there stays as it is. What mkdir answers; LIMIT. */
-NODISCARD struct status folders_make_above(const char *path, struct errmsg *msg);
+struct status folders_make_above(const char *path, struct errmsg *msg);
 /* And the folder itself, for its owner only. */
-NODISCARD struct status folders_make(const char *path, struct errmsg *msg);
+struct status folders_make(const char *path, struct errmsg *msg);
 
 /* As root, gives the entry `name` of a folder, and what is directly in that entry, to the folder's
  * owner. No link is followed, and a missing entry is fine. Does nothing for other users. */
-NODISCARD struct status folders_give_to_owner(const char *folder, const char *name,
-                                              struct errmsg *msg);
+struct status folders_give_to_owner(const char *folder, const char *name, struct errmsg *msg);
 
 struct folders_pin {
     int fd;
@@ -43,7 +42,7 @@ struct folders_pin {
  * does this in a directory of another user, that user cannot redirect the path: it stays with the
  * directory that was opened, and a symbolic link must lead to a directory of that user (DENIED).
  * Call folders_unpin in any case. */
-NODISCARD struct status folders_pin(struct folders_pin *pin, const char *path, struct errmsg *msg);
+struct status folders_pin(struct folders_pin *pin, const char *path, struct errmsg *msg);
 void folders_unpin(struct folders_pin *pin);
 #define AUTO_UNPIN __attribute__((cleanup(folders_unpin)))
 

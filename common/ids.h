@@ -51,23 +51,22 @@ bool id_is_zero(struct id128 id);
 void id_format(struct id128 id, char prefix, char out[ID_STRING_BYTES]);
 /* Reads the whole of text. INVALID with a message that names the text; *out is written only on
  * success. */
-NODISCARD struct status id_parse(const char *text, char prefix, struct id128 *out,
-                                 struct errmsg *msg);
+struct status id_parse(const char *text, char prefix, struct id128 *out, struct errmsg *msg);
 
 enum { INVOCATION_PREFIX = 'v', INSTANCE_PREFIX = 'i' };
 
 /* INVALID for characters outside the set, LIMIT for texts over NAME_BYTES_MAX; the message names
  * `what`. The text may hold any bytes: it is quoted with escapes in the message. */
-NODISCARD struct status name_parse(const char *what, const char *text, size_t size,
-                                   struct name *out, struct errmsg *msg);
+struct status name_parse(const char *what, const char *text, size_t size, struct name *out,
+                         struct errmsg *msg);
 
 /* The name of a function or secret is qualified: NAME in the namespace "default", else NS/NAME, at
  * most NAME_BYTES_MAX in all. It has one spelling: default/NAME is neither stored nor sent. */
 #define NAMESPACE_DEFAULT "default"
 
 /* As name_parse, for a qualified name. INVALID for default/NAME. */
-NODISCARD struct status qname_parse(const char *what, const char *text, size_t size,
-                                    struct name *out, struct errmsg *msg);
+struct status qname_parse(const char *what, const char *text, size_t size, struct name *out,
+                          struct errmsg *msg);
 /* What stands before the first '/', else "default". Safe on any text: a namespace that is too long
  * gives the empty name, which no namespace has. */
 void qname_namespace(const char *qname, struct name *out);
@@ -75,7 +74,7 @@ void qname_namespace(const char *qname, struct name *out);
 const char *qname_strip_default(const char *text);
 
 void digest_format(const struct digest *d, char out[DIGEST_STRING_BYTES]);
-NODISCARD struct status digest_parse(const char *text, struct digest *out, struct errmsg *msg);
+struct status digest_parse(const char *text, struct digest *out, struct errmsg *msg);
 int digest_compare(const struct digest *a, const struct digest *b);
 bool digest_is_zero(const struct digest *d);
 

@@ -81,7 +81,7 @@ struct distribution {
 };
 
 /* series_max of 0 means METRICS_SERIES_MAX. NOMEM. */
-NODISCARD struct status metrics_open(struct metrics **out, size_t series_max);
+struct status metrics_open(struct metrics **out, size_t series_max);
 /* NULL is fine. All handles end. */
 void metrics_free(struct metrics *m);
 
@@ -135,7 +135,7 @@ size_t metrics_series_count(const struct metrics *m);
 
 /* Appends the text of all series: families in the order of their first registration, series
  * likewise. NOMEM; the buffer's content is unchanged then. */
-NODISCARD struct status metrics_print(const struct metrics *m, struct buffer *out);
+struct status metrics_print(const struct metrics *m, struct buffer *out);
 
 /* The target of a metrics_query that means all daemons; no name can begin so. A part may follow, as
  * in "*2/8". */

@@ -23,12 +23,12 @@ struct metrics_merge {
 /* daemon is a name (common/ids.h), role "agent" or "scheduler". INVALID, with the line; LIMIT when
  * the result could grow over bytes_max: the merge is unchanged then. After NOMEM it cannot be
  * printed. */
-NODISCARD struct status metrics_merge_add(struct metrics_merge *m, const char *daemon,
-                                          const char *role, struct bytes text, struct errmsg *msg);
+struct status metrics_merge_add(struct metrics_merge *m, const char *daemon, const char *role,
+                                struct bytes text, struct errmsg *msg);
 
 /* Appends the families in the order of their first appearance, each with the help and the type that
  * came first. NOMEM; the buffer's content is unchanged then. */
-NODISCARD struct status metrics_merge_print(const struct metrics_merge *m, struct buffer *out);
+struct status metrics_merge_print(const struct metrics_merge *m, struct buffer *out);
 
 void metrics_merge_close(struct metrics_merge *m);
 

@@ -40,6 +40,6 @@ bool metrics_name_valid(const char *name);
 void metrics_labels_format(struct metric_labels labels, char out[METRICS_LABELS_TEXT_BYTES]);
 
 /* HELP, TYPE and all series. NOMEM; what was appended until then stays. */
-NODISCARD struct status metrics_family_print(const struct family *f, struct buffer *out);
+struct status metrics_family_print(const struct family *f, struct buffer *out);
 
 #endif

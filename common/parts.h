@@ -19,7 +19,7 @@ struct parts {
  * out of memory. The pointer is good until the next call. */
 struct buffer *parts_next(struct parts *p);
 /* Appends a blob (u32 size, little-endian, and the bytes) whole to one part. NOMEM. */
-NODISCARD struct status parts_put_blob(struct parts *p, struct bytes blob);
+struct status parts_put_blob(struct parts *p, struct bytes blob);
 /* Of all parts. */
 size_t parts_size(const struct parts *p);
 /* Frees all buffers and the list, which is empty and usable afterwards. */

@@ -11,9 +11,9 @@
 
 /* Field 22 of /proc/PID/stat (proc(5)). NOT_FOUND when there is no such process or it is a zombie.
  * */
-NODISCARD struct status process_start_time(pid_t pid, uint64_t *ticks);
+struct status process_start_time(pid_t pid, uint64_t *ticks);
 
 /* The same from the text of a stat file; INVALID, or NOT_FOUND for a zombie. */
-NODISCARD struct status process_start_time_parse(const char *stat, uint64_t *ticks);
+struct status process_start_time_parse(const char *stat, uint64_t *ticks);
 
 #endif

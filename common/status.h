@@ -8,8 +8,6 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#define NODISCARD __attribute__((warn_unused_result))
-
 /* One row a code: name, stable wire number, text. Numbers travel in messages and are never
  * reused. */
 #define STATUS_CODES(X)                                                                            \
@@ -40,7 +38,8 @@ enum status_code {
         STATUS_CODE_MAX_
 };
 
-struct status {
+/* Lint also refuses a cast to void, which would silence the attribute. */
+struct [[nodiscard]] status {
     enum status_code code;
 };
 
@@ -64,6 +63,11 @@ static inline struct status status_of(enum status_code code)
 static inline bool status_is_ok(struct status s)
 {
     return s.code == STATUS_OK;
+}
+
+/* For a failure that does not matter, or that a message has already recorded. */
+static inline void status_ignore(struct status)
+{
 }
 
 /* "NOT_FOUND", for logs and JSON. An unknown number answers "INTERNAL". */

@@ -17,7 +17,6 @@ enum {
 /* Appends the text's samples, with their HELP and TYPE lines. Leaves out the metrics whose names
  * belong to Skep or Prometheus, and puts "exported_" before the labels that identify a target.
  * INVALID with the line's number, but none of its text; NOMEM. What was appended stays. */
-NODISCARD struct status tenant_metrics_filter(struct bytes text, struct buffer *out,
-                                              struct errmsg *msg);
+struct status tenant_metrics_filter(struct bytes text, struct buffer *out, struct errmsg *msg);
 
 #endif

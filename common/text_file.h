@@ -21,6 +21,6 @@ bool text_file_is_utf16(struct bytes file);
 /* Appends the file without its byte order mark. UTF-16, as PowerShell writes it, becomes UTF-8;
  * other bytes stay as they are. INVALID for a NUL or for malformed UTF-16, NOMEM. It appends at
  * most three bytes for two. */
-NODISCARD struct status text_file_decode(struct bytes file, struct buffer *out);
+struct status text_file_decode(struct bytes file, struct buffer *out);
 
 #endif

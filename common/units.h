@@ -26,8 +26,8 @@ enum { UNIT_TEXT_BYTES_MAX = 32, UNIT_STRING_BYTES = 32, QUOTE_STRING_BYTES = 80
 /* Reads the whole of text, which may hold any bytes. INVALID for what is not such an amount, LIMIT
  * for what does not fit 64 bits; the message quotes the text and says what is expected. *out is
  * written only on success. */
-NODISCARD struct status unit_parse(enum unit unit, const char *text, size_t size, uint64_t *out,
-                                   struct errmsg *msg);
+struct status unit_parse(enum unit unit, const char *text, size_t size, uint64_t *out,
+                         struct errmsg *msg);
 
 /* Writes the shortest exact form, which unit_parse reads back as the same value. */
 void unit_format(enum unit unit, uint64_t value, char out[UNIT_STRING_BYTES]);

@@ -93,7 +93,7 @@ const struct wall_row *wall_row(enum wall wall);
 
 /* The wall of that name. NOT_FOUND for an unknown one, DENIED for one that is always needed; the
  * message says what may be named. */
-NODISCARD struct status wall_find_excusable(const char *name, enum wall *out, struct errmsg *msg);
+struct status wall_find_excusable(const char *name, enum wall *out, struct errmsg *msg);
 
 enum { WALLS_TEXT_BYTES = 512 };
 /* "landlock, cgroup_io"; "" for none. */

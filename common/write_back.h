@@ -11,6 +11,6 @@ enum { WRITE_BACK_PIECE_BYTES = 2 << 20 };
 
 /* Call it before fsync, which is still needed. False, with errno: the disk has failed, and fsync
  * would not report that error again. */
-NODISCARD bool write_back(int fd);
+[[nodiscard]] bool write_back(int fd);
 
 #endif

@@ -43,7 +43,7 @@ void cluster_id_describe(const struct cluster_id *c, char out[CLUSTER_ID_TEXT_BY
 void cluster_id_line_write(const struct cluster_id *c, const uint64_t *numbers, size_t count,
                            char out[CLUSTER_ID_LINE_BYTES]);
 /* Accepts exactly what cluster_id_line_write writes. CORRUPT; nothing is written then. */
-NODISCARD struct status cluster_id_line_read(const char *line, struct cluster_id *c,
-                                             uint64_t *numbers, size_t count);
+struct status cluster_id_line_read(const char *line, struct cluster_id *c, uint64_t *numbers,
+                                   size_t count);
 
 #endif

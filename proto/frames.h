@@ -23,7 +23,7 @@
 enum { FRAMES_MAX = 256, FRAME_BYTES_MAX = 6 << 20, FRAMES_KEEPALIVE_MS = 5000 };
 
 /* Appends a frame; m NULL: an empty one. NOMEM; out is unchanged then. */
-NODISCARD struct status frame_put(struct buffer *out, const struct message *m);
+struct status frame_put(struct buffer *out, const struct message *m);
 
 enum frame_state { FRAME_WHOLE, FRAME_INCOMPLETE, FRAME_TOO_LARGE };
 /* With FRAME_WHOLE, *payload borrows the first frame of *rest, and *rest moves behind it. */

@@ -13,7 +13,6 @@ enum {
 };
 
 /* Each text is printable ASCII without spaces, and within its limit. NULL is empty. INVALID. */
-NODISCARD struct status hold_labels_check(const struct hold_labels *labels, size_t count,
-                                          struct errmsg *msg);
+struct status hold_labels_check(const struct hold_labels *labels, size_t count, struct errmsg *msg);
 
 #endif

@@ -20,7 +20,6 @@ enum hold_mount_kind {
 enum { HOLD_MOUNTS_MAX = 32, HOLD_MOUNT_PATH_BYTES_MAX = 1024 };
 
 /* INVALID or LIMIT, with a message that names the target. NULL texts are empty. */
-NODISCARD struct status hold_mounts_check(const struct hold_mount *mounts, size_t count,
-                                          struct errmsg *msg);
+struct status hold_mounts_check(const struct hold_mount *mounts, size_t count, struct errmsg *msg);
 
 #endif

@@ -25,8 +25,7 @@ static inline uint16_t image_id_narrow(uint64_t id)
 }
 
 /* Checks a list, which may have one entry. INVALID names the field. */
-NODISCARD struct status image_run_check(const struct image_run *run, size_t count,
-                                        struct errmsg *msg);
+struct status image_run_check(const struct image_run *run, size_t count, struct errmsg *msg);
 /* Whether both have the same effect on an instance. */
 bool image_run_equals(const struct image_run *a, const struct image_run *b);
 size_t image_run_text_bytes(const struct image_run *run);

@@ -14,9 +14,8 @@
 #include <stdio.h>
 
 /* hash is the token's SHA-256. NOMEM. */
-NODISCARD static inline struct status invitation_token(const struct digest *secret, uint64_t for_ms,
-                                                       char token[TOKEN_STRING_BYTES],
-                                                       struct digest *hash)
+static inline struct status invitation_token(const struct digest *secret, uint64_t for_ms,
+                                             char token[TOKEN_STRING_BYTES], struct digest *hash)
 {
     char label[sizeof "skep-invitation:18446744073709551615:"];
     const int size = snprintf(label, sizeof label, "skep-invitation:%" PRIu64 ":", for_ms);

@@ -18,8 +18,7 @@ struct log_search {
 };
 
 /* text may be NULL. INVALID if it is too long or has a line break. */
-NODISCARD struct status log_search_parse(const char *text, struct log_search *out,
-                                         struct errmsg *msg);
+struct status log_search_parse(const char *text, struct log_search *out, struct errmsg *msg);
 bool log_search_matches(const struct log_search *s, struct bytes line);
 /* The size of the whole lines at the beginning of the text that do not match. */
 size_t log_search_skip(const struct log_search *s, struct bytes text);
@@ -34,7 +33,7 @@ struct log_matches {
 };
 
 /* Copies the match, and drops the oldest beyond the limits. NOMEM. */
-NODISCARD struct status log_matches_add(struct log_matches *m, struct bytes match);
+struct status log_matches_add(struct log_matches *m, struct bytes match);
 /* Removes the oldest, which is borrowed until the next add. False: there is none. */
 bool log_matches_take(struct log_matches *m, struct bytes *out);
 

@@ -216,29 +216,28 @@ enum {
 
 struct arena;
 /* A deep copy in the arena. NOMEM; *out is unchanged then. */
-NODISCARD struct status function_spec_copy(struct arena *a, const struct function_spec *from,
-                                           struct function_spec *out);
+struct status function_spec_copy(struct arena *a, const struct function_spec *from,
+                                 struct function_spec *out);
 
-NODISCARD struct status start_copy(struct arena *a, const struct start *from, struct start *out);
+struct status start_copy(struct arena *a, const struct start *from, struct start *out);
 
-NODISCARD struct status image_spec_copy(struct arena *a, const struct image_spec *from,
-                                        struct image_spec *out);
+struct status image_spec_copy(struct arena *a, const struct image_spec *from,
+                              struct image_spec *out);
 
 /* A deep copy in the arena for keeping what a peer said: at most GPUS_MAX devices, texts cut to
  * their limits and with '?' for each byte that is not printable ASCII. NOMEM; *out is unchanged
  * then. */
-NODISCARD struct status gpu_inventory_copy(struct arena *a, const struct gpu_inventory *from,
-                                           struct gpu_inventory *out);
+struct status gpu_inventory_copy(struct arena *a, const struct gpu_inventory *from,
+                                 struct gpu_inventory *out);
 
 /* The same of a node's snapshots: at most SNAPSHOTS_MAX, texts cut to SNAPSHOT_TEXT_BYTES. */
-NODISCARD struct status snapshot_inventory_copy(struct arena *a,
-                                                const struct snapshot_inventory *from,
-                                                struct snapshot_inventory *out);
+struct status snapshot_inventory_copy(struct arena *a, const struct snapshot_inventory *from,
+                                      struct snapshot_inventory *out);
 
 /* The same of a probe's results: at most ISOLATION_RESULTS_MAX of them go to *out, which is in the
  * arena; *count says how many. NOMEM; nothing is changed then. */
-NODISCARD struct status isolation_results_copy(struct arena *a, const struct isolation_report *from,
-                                               struct isolation_result **out, size_t *count);
+struct status isolation_results_copy(struct arena *a, const struct isolation_report *from,
+                                     struct isolation_result **out, size_t *count);
 
 /* Returns an argument of an action; "" when it is not given. */
 const char *arg_find(const struct admin *a, const char *key);

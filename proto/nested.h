@@ -56,8 +56,8 @@ static inline const struct caller *message_caller(const struct message *m)
 
 /* Qualifies a function's name as the function `own` means it: without a namespace, it is in the
  * namespace of `own`. INVALID, LIMIT. */
-NODISCARD struct status nested_callee(const char *own, const char *text, struct name *out,
-                                      struct errmsg *msg);
+struct status nested_callee(const char *own, const char *text, struct name *out,
+                            struct errmsg *msg);
 /* Whether `calls` of the spec names that function. */
 bool nested_names(const struct function_spec *spec, const char *function);
 /* Whether both have the same `application` in the same namespace. */

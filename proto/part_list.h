@@ -45,17 +45,15 @@ static inline size_t payload_part_bytes(uint64_t bytes, uint32_t number)
 }
 
 /* Checks a list from a snapshot or a backup, which may have gaps. CORRUPT. */
-NODISCARD struct status part_list_check(struct bytes list, struct errmsg *msg);
+struct status part_list_check(struct bytes list, struct errmsg *msg);
 /* Checks that the list is valid and is all of a large payload of that size. CORRUPT; INVALID names
  * the first part that is missing or has another size. */
-NODISCARD struct status part_list_check_whole(struct bytes list, uint64_t bytes,
-                                              struct errmsg *msg);
+struct status part_list_check_whole(struct bytes list, uint64_t bytes, struct errmsg *msg);
 
 uint32_t part_list_count(struct bytes list);
 /* number: from 1. A part beyond the end of the list has not arrived. */
 struct part_entry part_list_get(struct bytes list, uint32_t number);
 /* Sets an entry, and extends the list with gaps if necessary. NOMEM. */
-NODISCARD struct status part_list_put(struct buffer *list, uint32_t number,
-                                      const struct part_entry *entry);
+struct status part_list_put(struct buffer *list, uint32_t number, const struct part_entry *entry);
 
 #endif

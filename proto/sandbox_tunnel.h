@@ -26,8 +26,7 @@ struct sandbox_ports {
 };
 
 /* Reads distinct ports between commas, such as "8000,8080". NULL and "" have none. INVALID. */
-NODISCARD struct status sandbox_ports_parse(const char *text, struct sandbox_ports *out,
-                                            struct errmsg *msg);
+struct status sandbox_ports_parse(const char *text, struct sandbox_ports *out, struct errmsg *msg);
 bool sandbox_ports_has(const struct sandbox_ports *ports, uint16_t port);
 
 struct sandbox_tunnel {

@@ -19,6 +19,6 @@ struct join_options {
 };
 
 /* Writes DATA/pki and the configuration. What join_run says, and IO and others for the files. */
-NODISCARD struct status join_scheduler(const struct join_options *o, struct errmsg *msg);
+struct status join_scheduler(const struct join_options *o, struct errmsg *msg);
 
 #endif

@@ -16,13 +16,13 @@ struct scheduler_config;
 
 /* Prints what the folder holds, by which the survivor with the most is chosen, and without `yes`
  * what it would do; with it does that. NOT_FOUND, CONFLICT when the scheduler runs, CORRUPT, IO. */
-NODISCARD struct status recover_scheduler(const struct scheduler_config *config, bool yes,
-                                          struct errmsg *msg);
+struct status recover_scheduler(const struct scheduler_config *config, bool yes,
+                                struct errmsg *msg);
 
 /* Empties the part of its data folder that Raft keeps, of a scheduler that is stopped and no more a
  * member; started again it waits to be added. With `payloads` it deletes those, too. On a
  * new disk the folders are made. Without `yes` it only says so. CONFLICT, IO. */
-NODISCARD struct status wipe_scheduler(const struct scheduler_config *config, bool yes,
-                                       bool payloads, struct errmsg *msg);
+struct status wipe_scheduler(const struct scheduler_config *config, bool yes, bool payloads,
+                             struct errmsg *msg);
 
 #endif

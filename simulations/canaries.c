@@ -269,8 +269,7 @@ static void stale_move_propose(struct scheduler *s, struct canaries *k, uint64_t
         stale.command_release_move.moves = r->moves;
         stale.command_release_move.step = r->state == RELEASE_STARTING ? 0 : r->step + 1;
         CHECK(status_is_ok(command_encode(&stale, &bytes)));
-        (void)status_is_ok(
-            replica_propose(s->replica, UINT64_MAX, bytes_of(bytes.data, bytes.size)));
+        status_ignore(replica_propose(s->replica, UINT64_MAX, bytes_of(bytes.data, bytes.size)));
         buffer_close(&bytes);
     }
 }

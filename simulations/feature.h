@@ -116,7 +116,7 @@ bool feature_preset(const char *name, uint64_t *out);
 uint64_t feature_resolve(uint64_t wished, uint64_t with, uint64_t without);
 /* INVALID, with both names: two of these features, or of those that they need, exclude each
  * other. */
-NODISCARD struct status feature_check(uint64_t set, struct errmsg *msg);
+struct status feature_check(uint64_t set, struct errmsg *msg);
 
 struct shape feature_shape(uint64_t set);
 /* Plans the events of the world's features, each from its own random stream. */
@@ -124,7 +124,7 @@ void feature_plan(struct world *w);
 
 /* Parses names that are separated by commas. `faults`, `all` and `none` name groups. NOT_FOUND: a
  * name is unknown. */
-NODISCARD struct status feature_parse(const char *list, uint64_t *out, struct errmsg *msg);
+struct status feature_parse(const char *list, uint64_t *out, struct errmsg *msg);
 /* The inverse of feature_parse. */
 void feature_format(uint64_t set, char out[FEATURE_LIST_BYTES_MAX]);
 /* Prints a line for each feature, and then one for each preset. */

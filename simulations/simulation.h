@@ -107,8 +107,7 @@ enum simulation_bug {
 };
 
 /* NOT_FOUND with a message that lists the names. */
-NODISCARD struct status simulation_bug_parse(const char *name, enum simulation_bug *out,
-                                             struct errmsg *msg);
+struct status simulation_bug_parse(const char *name, enum simulation_bug *out, struct errmsg *msg);
 /* Prints a line for each feature, scenario, invariant and bug. */
 void simulation_list(FILE *to);
 
@@ -144,8 +143,8 @@ uint64_t simulation_features(const struct simulation_options *options);
 /* Runs one scenario to its end or to the first failed check. FAILED: a check failed, see failure;
  * NOT_FOUND: no such scenario; INVALID: features of `with` exclude each other. A CHECK inside the
  * parts that fails ends the process. */
-NODISCARD struct status simulation_run(const struct simulation_options *options,
-                                       struct simulation_result *out);
+struct status simulation_run(const struct simulation_options *options,
+                             struct simulation_result *out);
 
 enum { SIMULATION_TIGHT_PERCENT_MAX = 2, SIMULATION_TIGHT_SEEDS_MIN = 200 };
 

@@ -54,9 +54,9 @@ struct code_store_wait {
 };
 
 /* Opens the folders below data and removes what a crash left. IO, DENIED, NOMEM. */
-NODISCARD struct status code_store_open(struct code_store **out, uv_loop_t *loop, const char *data,
-                                        uint64_t chunk_bytes_max, const struct code_store_env *env,
-                                        struct errmsg *msg);
+struct status code_store_open(struct code_store **out, uv_loop_t *loop, const char *data,
+                              uint64_t chunk_bytes_max, const struct code_store_env *env,
+                              struct errmsg *msg);
 /* Calls no more `done`. The memory is freed once the work on the thread pool has ended: run the
  * loop until it is empty. NULL is fine. */
 void code_store_close(struct code_store *c);
@@ -68,8 +68,7 @@ bool code_store_is_idle(const struct code_store *c);
 /* Continues in the mounted vault's directory, with the code that is there. The store is idle. It
  * forgets the code of the data directory or of a replaced vault, with all holds on it, and leaves
  * the files to the caller. Errors as of code_store_open; the store is unchanged then. */
-NODISCARD struct status code_store_move(struct code_store *c, const char *directory,
-                                        struct errmsg *msg);
+struct status code_store_move(struct code_store *c, const char *directory, struct errmsg *msg);
 /* Whether the store has moved and the revision's code is still in the data directory. */
 bool code_store_left_behind(const struct code_store *c, const struct digest *revision);
 
@@ -80,9 +79,9 @@ void code_store_folder(const struct code_store *c, const struct digest *revision
 /* Fetches the revision's code if it is missing, and holds it until code_store_put. *here: the code
  * is there, and `done` is not called. INVALID for chunks that are no list of digests, LIMIT,
  * NOMEM. */
-NODISCARD struct status code_store_get(struct code_store *c, const struct digest *revision,
-                                       struct bytes chunks, struct code_store_wait *wait,
-                                       bool *here, struct errmsg *msg);
+struct status code_store_get(struct code_store *c, const struct digest *revision,
+                             struct bytes chunks, struct code_store_wait *wait, bool *here,
+                             struct errmsg *msg);
 /* Has the next code_store_get verify and repair the revision's files, unless they have been
  * verified since that Unix time. The files of an earlier agent process are always verified. */
 void code_store_doubt(struct code_store *c, const struct digest *revision, uint64_t since_ms);
@@ -93,7 +92,7 @@ struct fetch_progress code_store_progress(const struct code_store *c,
 void code_store_forget(struct code_store *c, const struct digest *revision,
                        struct code_store_wait *wait);
 /* Holds the code of a revision that an adopted instance runs. NOT_FOUND when it is not there. */
-NODISCARD struct status code_store_hold(struct code_store *c, const struct digest *revision);
+struct status code_store_hold(struct code_store *c, const struct digest *revision);
 /* Releases the revision's code. Code that nobody holds may be deleted. */
 void code_store_put(struct code_store *c, const struct digest *revision);
 

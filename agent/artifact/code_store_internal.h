@@ -86,7 +86,7 @@ struct code_store {
 void code_store_work_run(uv_work_t *work);
 /* The request's data is the store. Deletes the chunks that are not in sweep_spares. */
 void code_store_sweep_run(uv_work_t *work);
-NODISCARD struct status code_store_folder_remove(const char *folder, struct errmsg *msg);
+struct status code_store_folder_remove(const char *folder, struct errmsg *msg);
 uint64_t code_store_folder_bytes(char *path);
 
 #endif

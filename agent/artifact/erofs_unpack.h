@@ -27,6 +27,6 @@ struct erofs_unpacking {
 
 /* CORRUPT, UNSUPPORTED (another variant of erofs), LIMIT, IO, NOMEM. After a failure, the caller
  * removes what was written. */
-NODISCARD struct status erofs_unpack(const struct erofs_unpacking *how, struct errmsg *msg);
+struct status erofs_unpack(const struct erofs_unpacking *how, struct errmsg *msg);
 
 #endif

@@ -34,12 +34,11 @@ struct image_check {
 
 /* Reads about 16 MiB more of a file of that size. Only the file's start stays in the page cache.
  * CORRUPT, NOT_FOUND, IO, NOMEM; the check can then only be closed. */
-NODISCARD struct status image_check_step(struct image_check *c, const char *folder,
-                                         const struct digest *image, uint64_t bytes,
-                                         struct errmsg *msg);
+struct status image_check_step(struct image_check *c, const char *folder,
+                               const struct digest *image, uint64_t bytes, struct errmsg *msg);
 /* Runs all steps. */
-NODISCARD struct status image_check_all(const char *folder, const struct digest *image,
-                                        uint64_t bytes, struct errmsg *msg);
+struct status image_check_all(const char *folder, const struct digest *image, uint64_t bytes,
+                              struct errmsg *msg);
 /* The next step begins again. */
 void image_check_close(struct image_check *c);
 

@@ -9,13 +9,12 @@
 
 /* Creates a draft if *draft is zero, and enlarges it to that size. The caller writes the file once
  * image_draft_must_wait is false. LIMIT, IO, NOMEM. */
-NODISCARD struct status image_draft_reserve(struct image_store *s, struct digest *draft,
-                                            const char *function, uint64_t bytes,
-                                            struct errmsg *msg);
+struct status image_draft_reserve(struct image_store *s, struct digest *draft, const char *function,
+                                  uint64_t bytes, struct errmsg *msg);
 bool image_draft_must_wait(const struct image_store *s);
 /* Makes the file an idle image with that digest and size, and discards the draft. IO, NOMEM. */
-NODISCARD struct status image_draft_finish(struct image_store *s, struct digest *draft,
-                                           const struct image_spec *image, struct errmsg *msg);
+struct status image_draft_finish(struct image_store *s, struct digest *draft,
+                                 const struct image_spec *image, struct errmsg *msg);
 /* Removes the file, and zeros *draft. Zero is fine. */
 void image_draft_discard(struct image_store *s, struct digest *draft);
 

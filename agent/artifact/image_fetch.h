@@ -30,9 +30,8 @@ struct image_fetch_config {
 };
 
 /* wanted is copied. UNAVAILABLE without a scheduler, INVALID, LIMIT, NOMEM. */
-NODISCARD struct status image_fetch_start(struct image_fetch **out,
-                                          const struct image_fetch_config *config,
-                                          const struct image_wanted *wanted, struct errmsg *msg);
+struct status image_fetch_start(struct image_fetch **out, const struct image_fetch_config *config,
+                                const struct image_wanted *wanted, struct errmsg *msg);
 /* `done` follows, at once if no other thread works for the fetch. Nothing more is asked. */
 void image_fetch_cancel(struct image_fetch *f);
 

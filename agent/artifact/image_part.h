@@ -39,17 +39,17 @@ void image_part_init(struct image_part *p, const char *folder, const char *disk,
 void image_part_close(struct image_part *p);
 
 /* Creates the file, and takes its disk space. IO, LIMIT (the disk is full), NOMEM. */
-NODISCARD struct status image_part_prepare(struct image_part *p, struct errmsg *msg);
+struct status image_part_prepare(struct image_part *p, struct errmsg *msg);
 /* Adds those of the chunks from `first` to before `end` that an earlier fetch has left in the file,
  * or that another image has. Call it for each range once, before its chunks are put. IO, LIMIT. */
-NODISCARD struct status image_part_reuse(struct image_part *p, uint32_t first, uint32_t end,
-                                         struct buffer *scratch, struct errmsg *msg);
+struct status image_part_reuse(struct image_part *p, uint32_t first, uint32_t end,
+                               struct buffer *scratch, struct errmsg *msg);
 /* Verifies and writes a chunk. CORRUPT: the bytes are wrong, and the part is unharmed. IO,
  * LIMIT. */
-NODISCARD struct status image_part_put(struct image_part *p, uint32_t index, struct bytes data,
-                                       struct errmsg *msg);
+struct status image_part_put(struct image_part *p, uint32_t index, struct bytes data,
+                             struct errmsg *msg);
 bool image_part_is_complete(const struct image_part *p);
 /* Syncs the complete file, and gives it the image's name. IO, LIMIT. */
-NODISCARD struct status image_part_finish(struct image_part *p, struct errmsg *msg);
+struct status image_part_finish(struct image_part *p, struct errmsg *msg);
 
 #endif

@@ -61,7 +61,7 @@ void image_pull_init(struct image_pull *p, struct image_part *part,
 void image_pull_close(struct image_pull *p);
 
 /* CANCELED, NOMEM, and the disk's errors of image_part_put. */
-NODISCARD struct status image_pull_run(struct image_pull *p, struct errmsg *msg);
+struct status image_pull_run(struct image_pull *p, struct errmsg *msg);
 void image_pull_cancel(struct image_pull *p);
 /* The name of the agent that sends the chunks; "": the schedulers do. */
 const char *image_pull_source(const struct image_pull *p);

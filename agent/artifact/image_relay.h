@@ -28,8 +28,7 @@ void image_relay_remove(struct image_relay *r, struct image_part *part);
 
 /* Answers a LANE_GET_IMAGE; with NOT_FOUND if the node neither has the image nor fetches it. Fails
  * only if the lane does. */
-NODISCARD struct status image_relay_answer(struct image_relay *r, struct lane *l,
-                                           const struct lane_request *request,
-                                           struct buffer *scratch);
+struct status image_relay_answer(struct image_relay *r, struct lane *l,
+                                 const struct lane_request *request, struct buffer *scratch);
 
 #endif

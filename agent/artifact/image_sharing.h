@@ -18,8 +18,8 @@ struct image_sharing {
 };
 
 /* NOMEM. The caller closes out, also after a failure. */
-NODISCARD struct status image_sharing_find(const char *folder, const struct image_map *wanted,
-                                           struct image_sharing *out);
+struct status image_sharing_find(const char *folder, const struct image_map *wanted,
+                                 struct image_sharing *out);
 void image_sharing_close(struct image_sharing *s);
 /* Writes an image's list. After a failure, later images share less with it. */
 void image_sharing_offer(const char *folder, const struct digest *image,

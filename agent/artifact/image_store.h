@@ -72,9 +72,8 @@ struct image_wanted {
 };
 
 /* Opens DATA/images. bytes_max is the cap in the disk budget. IO, DENIED, LIMIT, NOMEM. */
-NODISCARD struct status image_store_open(struct image_store **out, uv_loop_t *loop,
-                                         const char *data, uint64_t bytes_max,
-                                         const struct image_env *env, struct errmsg *msg);
+struct status image_store_open(struct image_store **out, uv_loop_t *loop, const char *data,
+                               uint64_t bytes_max, const struct image_env *env, struct errmsg *msg);
 /* Calls no more `done`; mounts stay, for the instances. The memory is freed once the work on the
  * pool has ended: run the loop until it is empty. NULL is fine. */
 void image_store_close(struct image_store *s);
@@ -100,15 +99,15 @@ struct image_relay *image_store_relay(struct image_store *s);
 
 /* Fetches and mounts the image if needed, and holds it until image_store_put. *here: the image is
  * there, and `done` is not called. INVALID, LIMIT (no room for it beside images in use), NOMEM. */
-NODISCARD struct status image_store_get(struct image_store *s, const struct image_wanted *wanted,
-                                        struct image_wait *wait, bool *here, struct errmsg *msg);
+struct status image_store_get(struct image_store *s, const struct image_wanted *wanted,
+                              struct image_wait *wait, bool *here, struct errmsg *msg);
 /* The progress of an image_store_get whose `done` has not been called. */
 struct fetch_progress image_store_progress(const struct image_store *s, const struct digest *image);
 /* Cancels an image_store_get whose `done` has not been called: the image is not held. */
 void image_store_forget(struct image_store *s, const struct digest *image, struct image_wait *wait);
 /* Holds an image that an adopted instance runs in. NOT_FOUND when it is not mounted. */
-NODISCARD struct status image_store_hold(struct image_store *s, const struct digest *image,
-                                         const char *function);
+struct status image_store_hold(struct image_store *s, const struct digest *image,
+                               const char *function);
 void image_store_put(struct image_store *s, const struct digest *image);
 /* Unmounts images that nobody holds. Call it once all adopted instances hold theirs. */
 void image_store_settle(struct image_store *s);

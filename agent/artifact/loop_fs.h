@@ -25,8 +25,8 @@ enum { LOOP_FS_BLOCK_BYTES = 4096, LOOP_FS_INODE_BYTES = 256 };
 /* Makes ext4 in a file of zeros. List its features in full, so that the host's mke2fs.conf adds
  * none that the kernel lacks. It holds a file per 16 KiB, or inodes_min files if that is more.
  * UNSUPPORTED with the reason. */
-NODISCARD struct status loop_fs_format(int file, const char *features, uint64_t inodes_min,
-                                       struct errmsg *msg);
+struct status loop_fs_format(int file, const char *features, uint64_t inodes_min,
+                             struct errmsg *msg);
 
 /* Below, `root` is a directory of the mounted filesystem, and a failure sets errno. */
 
@@ -34,7 +34,7 @@ NODISCARD struct status loop_fs_format(int file, const char *features, uint64_t 
 bool loop_fs_is_in(int root, int file);
 
 /* Grows the filesystem after its file has grown. The kernel wants CAP_SYS_RESOURCE. */
-NODISCARD bool loop_fs_grow(int root, uint64_t bytes);
+[[nodiscard]] bool loop_fs_grow(int root, uint64_t bytes);
 
 struct loop_fs_limits {
     uint64_t bytes_max;       /* of the files in the filesystem */
@@ -43,6 +43,6 @@ struct loop_fs_limits {
 /* Limits the filesystem until it is unmounted, for root too. Files beyond a lowered limit stay.
  * Repeat the call periodically, since other writers change the disk's free space. It
  * fails where /sys is read-only. */
-NODISCARD bool loop_fs_limit(int root, int file, struct loop_fs_limits limits);
+[[nodiscard]] bool loop_fs_limit(int root, int file, struct loop_fs_limits limits);
 
 #endif

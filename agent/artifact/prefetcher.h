@@ -25,8 +25,7 @@ struct prefetcher_config {
 };
 
 /* NOMEM. */
-NODISCARD struct status prefetcher_open(struct prefetcher **out,
-                                        const struct prefetcher_config *config);
+struct status prefetcher_open(struct prefetcher **out, const struct prefetcher_config *config);
 /* Call it before the stores close. NULL is fine. */
 void prefetcher_close(struct prefetcher *p);
 

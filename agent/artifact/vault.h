@@ -40,7 +40,7 @@ bool vault_lacks_filesystem(const struct vault *v);
  * filesystem. Afterwards it replaces the mounted filesystem at the same path, and takes over the
  * mounts of volumes. Instances keep what they have mounted of the old filesystem, whose space is
  * freed when the last of them ends. IO. */
-NODISCARD struct status vault_take(struct vault *v, int mount_fd, struct errmsg *msg);
+struct status vault_take(struct vault *v, int mount_fd, struct errmsg *msg);
 
 /* Where to create things now: the data directory, and from vault_mount on a directory in the
  * mount. */
@@ -48,6 +48,6 @@ const char *vault_directory(const struct vault *v);
 
 /* Unmounts the filesystem of a data directory whose agent and instances have ended, with the mounts
  * in it. Its content is lost. OK when there is none. IO, DENIED. */
-NODISCARD struct status vault_discard(const char *data, struct errmsg *msg);
+struct status vault_discard(const char *data, struct errmsg *msg);
 
 #endif

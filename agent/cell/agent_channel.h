@@ -29,15 +29,15 @@ struct agent_channel {
  * runner channel. Both are owned from now on. */
 void agent_channel_open(struct agent_channel *c, int agent_fd, int channel_fd);
 /* Listens on cell.sock in the current folder, in place of an older socket. */
-NODISCARD struct status agent_channel_listen(struct agent_channel *c, struct errmsg *msg);
+struct status agent_channel_listen(struct agent_channel *c, struct errmsg *msg);
 /* Accepts every waiting connection of the cell's own user or root, and serves the last one. */
 void agent_channel_accept(struct agent_channel *c);
 /* Receives the agent's packets; *stop and *kill are set when the agent asks for that. */
 void agent_channel_receive(struct agent_channel *c, bool *stop, bool *kill);
 /* Waits for the next packet, which must be CELL_SECRETS. The caller closes *fd, and *watch_fd,
  * which is -1 when the packet has no inotify instance. CANCELED. */
-NODISCARD struct status agent_channel_await_secrets(struct agent_channel *c, int *fd, int *watch_fd,
-                                                    struct errmsg *msg);
+struct status agent_channel_await_secrets(struct agent_channel *c, int *fd, int *watch_fd,
+                                          struct errmsg *msg);
 /* Sends the event, if an agent is there. STARTED is kept for later agents too. */
 void agent_channel_tell(struct agent_channel *c, const struct cell_event *event);
 void agent_channel_close(struct agent_channel *c);

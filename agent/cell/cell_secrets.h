@@ -30,17 +30,16 @@ struct cell_secrets {
 };
 
 /* Takes the folder's writable mount; the files get the folder's owner. IO. */
-NODISCARD struct status cell_secrets_folder(struct cell_secrets *s, int folder_fd,
-                                            struct errmsg *msg);
+struct status cell_secrets_folder(struct cell_secrets *s, int folder_fd, struct errmsg *msg);
 /* Root keeps that owner as its saved user, so that it can make the files without any capability.
  * IO. */
-NODISCARD struct status cell_secrets_keep_user(const struct cell_secrets *s, struct errmsg *msg);
+struct status cell_secrets_keep_user(const struct cell_secrets *s, struct errmsg *msg);
 
 /* Puts the first values, which the memory file holds, in place: the variables come into spec's env.
  * With spec's secrets_watched, watch_fd is a socket for secret_links.h or, under gVisor, an inotify
  * instance that gets the folder. IO, and errors of secret_set_read; the cell must not run then. */
-NODISCARD struct status cell_secrets_begin(struct cell_secrets *s, int fd, int watch_fd,
-                                           struct cell_spec *spec, struct errmsg *msg);
+struct status cell_secrets_begin(struct cell_secrets *s, int fd, int watch_fd,
+                                 struct cell_spec *spec, struct errmsg *msg);
 
 /* Replaces each file whose value has changed, at once. Returns the event that answers the agent. As
  * `secrets` of struct agent_channel; data: a struct cell_secrets. */

@@ -16,10 +16,10 @@
 
 /* Writes the layer for a read-only root into a new directory below the working directory, and
  * returns its absolute path. root_scan lays it on the root. */
-NODISCARD struct status driver_layer_make(const struct cell_spec *spec, char out[static PATH_MAX],
-                                          struct errmsg *msg);
+struct status driver_layer_make(const struct cell_spec *spec, char out[static PATH_MAX],
+                                struct errmsg *msg);
 /* Writes the layer through a writable overlay of the root. Its files belong to user 0 of `ids`. */
-NODISCARD struct status driver_layer_write(const struct cell_spec *spec, int overlay_fd,
-                                           const struct host_ids *ids, struct errmsg *msg);
+struct status driver_layer_write(const struct cell_spec *spec, int overlay_fd,
+                                 const struct host_ids *ids, struct errmsg *msg);
 
 #endif

@@ -27,8 +27,8 @@ struct image_overlay {
 /* These add lower directories, from top to bottom. The tree is attached nowhere. */
 bool image_overlay_add_tree(struct image_overlay *o, int tree);
 bool image_overlay_add(struct image_overlay *o, const char *path);
-NODISCARD struct status image_overlay_add_root(struct image_overlay *o,
-                                               const struct cell_spec *spec, struct errmsg *msg);
+struct status image_overlay_add_root(struct image_overlay *o, const struct cell_spec *spec,
+                                     struct errmsg *msg);
 /* Creates that upper directory, and mounts the overlay, which may have no image. The index keeps
  * the hard links of lower files together, but an upper directory that has one cannot become a
  * layer. */
@@ -38,8 +38,8 @@ bool image_overlay_lower(struct image_overlay *o, const char *upper);
 
 /* If the root is a read-only stack, enters a mount namespace in which spec->root shows all of it.
  * Processes that start before image_overlay_leave inherit that view. Call it after a success. */
-NODISCARD struct status image_overlay_enter(const struct cell_spec *spec,
-                                            struct mount_staging *before, struct errmsg *msg);
+struct status image_overlay_enter(const struct cell_spec *spec, struct mount_staging *before,
+                                  struct errmsg *msg);
 void image_overlay_leave(const struct cell_spec *spec, const struct mount_staging *before);
 
 #endif

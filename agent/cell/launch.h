@@ -29,18 +29,16 @@ struct launched {
  * empty; on success it is open, without limits yet, and the caller's to close. The plan borrows
  * from spec until launch_go. The message starts with the step's name. memory_fd is that of the
  * snapshot to restore, or -1. */
-NODISCARD struct status launch(const struct cell_spec *spec, int channel_fd, int memory_fd,
-                               struct cgroup *cgroup, struct launched *out, struct errmsg *msg);
+struct status launch(const struct cell_spec *spec, int channel_fd, int memory_fd,
+                     struct cgroup *cgroup, struct launched *out, struct errmsg *msg);
 
 /* Sets the limits of a cell ahead of launch_go, which sets them again: for a blank cell, the limits
  * that its next start is likely to ask for. */
-NODISCARD struct status launch_limit(const struct cell_spec *spec, struct cgroup *cgroup,
-                                     struct errmsg *msg);
+struct status launch_limit(const struct cell_spec *spec, struct cgroup *cgroup, struct errmsg *msg);
 
 /* Waits until process 1 of a cell with secret_files has made their folder; *fd, a writable mount of
  * it, is the caller's. On failure the message says why process 1 has ended. */
-NODISCARD struct status launch_secrets_folder(const struct launched *l, int *fd,
-                                              struct errmsg *msg);
+struct status launch_secrets_folder(const struct launched *l, int *fd, struct errmsg *msg);
 
 /* The cell that process 1 is to become. */
 struct launch_order {
@@ -51,8 +49,8 @@ struct launch_order {
 };
 /* Sets the limits and has process 1 build the rest and become the program. INVALID when the blank
  * cell cannot become this one. On failure the processes are there and wait: launch_end. */
-NODISCARD struct status launch_go(struct launched *l, const struct launch_order *order,
-                                  struct cgroup *cgroup, struct errmsg *msg);
+struct status launch_go(struct launched *l, const struct launch_order *order, struct cgroup *cgroup,
+                        struct errmsg *msg);
 
 /* Makes the kernel end the cell before its sentry when memory runs short. Call it only once process
  * 1 has become the program. Needs privileges; without them both are the same to the kernel. */

@@ -21,7 +21,6 @@ struct loader_libraries {
 /* Appends to the empty *out a cache with the libraries, and with the entries of `old` that have
  * other names. `old` is not trusted. Like the loader, this ignores a cache that it cannot read.
  * LIMIT: the result would exceed LOADER_CACHE_BYTES_MAX. NOMEM. */
-NODISCARD struct status loader_cache_add(struct bytes old, struct loader_libraries added,
-                                         struct buffer *out);
+struct status loader_cache_add(struct bytes old, struct loader_libraries added, struct buffer *out);
 
 #endif

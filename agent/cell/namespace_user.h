@@ -21,8 +21,7 @@
 
 /* Gives a new directory `name` in `root` a user, if it can have one. *out is the ID that instances
  * must have on this node, or 0 if they keep their own. CONFLICT: another directory has the ID. */
-NODISCARD struct status namespace_user_find(int root, const char *name, uint32_t *out,
-                                            struct errmsg *msg);
+struct status namespace_user_find(int root, const char *name, uint32_t *out, struct errmsg *msg);
 
 /* Accesses files as that user and group from now on. Does nothing for 0. Both keep errno. */
 void namespace_user_enter(uint32_t id);

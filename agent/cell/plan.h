@@ -173,15 +173,15 @@ struct plan {
 
 /* Builds the plan. LIMIT when a maximum above is reached; NOMEM. *out is written only on success.
  * The first part borrows from spec and facts until plan_close, the second nothing. */
-NODISCARD struct status plan_build(const struct cell_spec *spec, const struct plan_facts *facts,
-                                   struct plan *out, struct errmsg *msg);
+struct status plan_build(const struct cell_spec *spec, const struct plan_facts *facts,
+                         struct plan *out, struct errmsg *msg);
 /* Puts another second part in the place of that of a plan that was built for the specification
  * `blank`: for a cell whose root and walls are the same. The sources of covers[i] (indexes of
  * spec->mounts) are laid over what is mounted there, and then a workstation's /tmp. LIMIT;
  * the plan is of no use then. */
-NODISCARD struct status plan_change(struct plan *p, const struct cell_spec *blank,
-                                    const struct cell_spec *spec, const size_t *covers,
-                                    size_t covers_count, struct errmsg *msg);
+struct status plan_change(struct plan *p, const struct cell_spec *blank,
+                          const struct cell_spec *spec, const size_t *covers, size_t covers_count,
+                          struct errmsg *msg);
 /* Returns all memory of the plan, which is a mapping of its own. */
 struct bytes plan_memory(const struct plan *p);
 /* Frees the plan. Safe on zeroed memory and twice. */

@@ -24,8 +24,8 @@ struct root_scan {
 
 /* Scans the root. layer: an absolute path, or "". LIMIT above PLAN_ENTRIES_MAX names; NOT_FOUND,
  * DENIED, NOMEM. *out is written only on success. */
-NODISCARD struct status root_scan(const struct cell_spec *spec, const char *layer,
-                                  struct root_scan *out, struct errmsg *msg);
+struct status root_scan(const struct cell_spec *spec, const char *layer, struct root_scan *out,
+                        struct errmsg *msg);
 /* Whether a cell without an image has this path from the machine. */
 bool root_scan_shows(const struct cell_spec *spec, const char *path);
 /* Frees the list. Safe on zeroed memory and twice. */

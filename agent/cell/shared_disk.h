@@ -28,10 +28,10 @@ struct shared_disk_order {
 /* Creates, mounts and limits the filesystem, as far as that is needed. *bound_bytes is 0 if ROOT
  * has no such filesystem. Where none can be created, or ROOT has files already, ROOT gets the
  * marker itself. A failure means that the filesystem exists and cannot be used. */
-NODISCARD struct status shared_disk_keep(const char *root, const struct shared_disk_order *order,
-                                         uint64_t *bound_bytes, struct errmsg *msg);
+struct status shared_disk_keep(const char *root, const struct shared_disk_order *order,
+                               uint64_t *bound_bytes, struct errmsg *msg);
 /* Does nothing unless that filesystem is mounted on ROOT. Its file stays. */
-NODISCARD struct status shared_disk_unmount(const char *root, struct errmsg *msg);
+struct status shared_disk_unmount(const char *root, struct errmsg *msg);
 
 /* Whether the descriptor's filesystem is known to be on this machine alone. */
 bool shared_disk_is_local(int fd);

@@ -20,12 +20,10 @@ struct step_mounts {
 };
 
 /* Opens the sources. Close the mounts in every case. */
-NODISCARD struct status step_mounts_open(struct step_mounts *s, struct errmsg *msg);
-NODISCARD struct status step_mounts_points_make(const struct step_mounts *s, int root_fd,
-                                                struct errmsg *msg);
+struct status step_mounts_open(struct step_mounts *s, struct errmsg *msg);
+struct status step_mounts_points_make(const struct step_mounts *s, int root_fd, struct errmsg *msg);
 /* INVALID if a mount would cover the root, or one of the sandbox's other mount points. */
-NODISCARD struct status step_mounts_attach(const struct step_mounts *s, const char *root,
-                                           struct errmsg *msg);
+struct status step_mounts_attach(const struct step_mounts *s, const char *root, struct errmsg *msg);
 void step_mounts_close(struct step_mounts *s);
 
 /* Writes the content of the file mount with that index, before or after step_mounts_open. False

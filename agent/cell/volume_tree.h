@@ -23,14 +23,14 @@ struct volume_trees {
 };
 
 /* Sets spec->namespace_user, and may create the namespace's directory. Call it before the start. */
-NODISCARD struct status volume_user_find(struct cell_spec *spec, struct errmsg *msg);
+struct status volume_user_find(struct cell_spec *spec, struct errmsg *msg);
 /* Makes mounts that are attached nowhere (see move_mount). uid: the sandbox's user and group
  * outside; with cell_has_users, the first of its range. Close *out in every case. */
-NODISCARD struct status volume_trees_open(struct volume_trees *out, const struct cell_spec *spec,
-                                          uint32_t uid, struct errmsg *msg);
+struct status volume_trees_open(struct volume_trees *out, const struct cell_spec *spec,
+                                uint32_t uid, struct errmsg *msg);
 void volume_trees_close(struct volume_trees *t);
 /* Without root, only creates the directories of shared volumes. The cell mounts them by path. */
-NODISCARD struct status volume_shared_make(const struct cell_spec *spec, struct errmsg *msg);
+struct status volume_shared_make(const struct cell_spec *spec, struct errmsg *msg);
 
 /* Whether the sandbox can write to an operator's directory, and so needs filter_of_set_id. */
 bool volume_directory_is_written(const struct cell_spec *spec);

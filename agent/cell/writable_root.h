@@ -18,8 +18,8 @@
  * closes it.
  *
  * A build step's root has /tmp only if its image does, and has the step's mounts attached. */
-NODISCARD struct status writable_root_open(const struct cell_spec *spec, uint32_t first_id,
-                                           int top_tree, int *root_fd, struct errmsg *msg);
+struct status writable_root_open(const struct cell_spec *spec, uint32_t first_id, int top_tree,
+                                 int *root_fd, struct errmsg *msg);
 
 /* Creates a mount point and its parents, before the instance runs. Links among the parents resolve
  * inside the root. A link or a file of another type at `path` is replaced. Returns 0 or an
@@ -27,6 +27,6 @@ NODISCARD struct status writable_root_open(const struct cell_spec *spec, uint32_
 int writable_root_point(int root_fd, const char *path, bool is_file);
 
 /* Gives an upper directory in memory the size of another specification. */
-NODISCARD struct status writable_root_resize(const struct cell_spec *spec, struct errmsg *msg);
+struct status writable_root_resize(const struct cell_spec *spec, struct errmsg *msg);
 
 #endif

@@ -32,9 +32,8 @@ struct host_rig {
 };
 
 /* Call host_rig_close in any case. IO, NOMEM, and the errors of instance_table_open. */
-NODISCARD struct status host_rig_open(struct host_rig *rig,
-                                      const struct host_check_options *options, json_t *checks,
-                                      struct errmsg *msg);
+struct status host_rig_open(struct host_rig *rig, const struct host_check_options *options,
+                            json_t *checks, struct errmsg *msg);
 void host_rig_close(struct host_rig *rig);
 
 /* Runs the loop until its next event, for some milliseconds at most. Returns the time in µs. */

@@ -13,7 +13,6 @@
 
 /* first_id begins a range of host IDs. Without a loop device, the image is an unnamed file in
  * `directory`. UNSUPPORTED: msg has the step that failed, a semicolon, and the remedy. */
-NODISCARD struct status root_trial_run(const char *directory, uint32_t first_id,
-                                       struct errmsg *msg);
+struct status root_trial_run(const char *directory, uint32_t first_id, struct errmsg *msg);
 
 #endif

@@ -14,8 +14,8 @@ enum { SELF_CHECK_GPUS_AT_ONCE = 4, SELF_CHECK_CELL_RETRY_MS = 5000 };
 struct self_check;
 
 /* All arguments are borrowed until self_check_free. runners: their directory. NOMEM. */
-NODISCARD struct status self_check_new(struct self_check **out, struct instance_table *table,
-                                       struct agent_gpus *gpus, const char *runners);
+struct status self_check_new(struct self_check **out, struct instance_table *table,
+                             struct agent_gpus *gpus, const char *runners);
 /* Kills the running checks. Call it before the table closes. NULL is fine for both. */
 void self_check_stop(struct self_check *s);
 void self_check_free(struct self_check *s);

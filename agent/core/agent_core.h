@@ -164,17 +164,16 @@ struct agent_core_stats {
 };
 
 /* Makes the core. env is copied; everything that config points to is borrowed. NOMEM. */
-NODISCARD struct status agent_core_new(struct agent_core **out,
-                                       const struct agent_core_config *config,
-                                       const struct agent_env *env);
+struct status agent_core_new(struct agent_core **out, const struct agent_core_config *config,
+                             const struct agent_env *env);
 void agent_core_free(struct agent_core *c);
 
 /* A connection to a scheduler is up, hellos exchanged: the node registers there. LIMIT, NOMEM,
  * EXISTS. */
-NODISCARD struct status agent_core_peer_open(struct agent_core *c, uint64_t now_us, uint64_t peer);
+struct status agent_core_peer_open(struct agent_core *c, uint64_t now_us, uint64_t peer);
 /* The same, with the cluster ID of the scheduler's hello. */
-NODISCARD struct status agent_core_peer_open_in(struct agent_core *c, uint64_t now_us,
-                                                uint64_t peer, const struct cluster_id *cluster);
+struct status agent_core_peer_open_in(struct agent_core *c, uint64_t now_us, uint64_t peer,
+                                      const struct cluster_id *cluster);
 /* Sets the latest version that the peer's hello names, before its first message. Without this call,
  * a peer has VERSION_LATEST. Unknown peers are ignored. */
 void agent_core_peer_version(struct agent_core *c, uint64_t peer, uint32_t version);
@@ -182,7 +181,7 @@ void agent_core_peer_version(struct agent_core *c, uint64_t peer, uint32_t versi
 void agent_core_peer_close(struct agent_core *c, uint64_t now_us, uint64_t peer);
 
 /* The same for gateways (proto/routed.h), whose handles differ from those of schedulers. NOMEM. */
-NODISCARD struct status agent_core_gateway_open(struct agent_core *c, uint64_t gateway);
+struct status agent_core_gateway_open(struct agent_core *c, uint64_t gateway);
 void agent_core_gateway_close(struct agent_core *c, uint64_t now_us, uint64_t gateway);
 void agent_core_gateway_receive(struct agent_core *c, uint64_t now_us, uint64_t gateway,
                                 const struct message *m);
@@ -198,8 +197,8 @@ void agent_core_receive(struct agent_core *c, uint64_t now_us, uint64_t peer,
 /* An instance of a former life of the agent, found alive: READY or STARTING. Before the first
  * peer. EXISTS, LIMIT (also when it does not fit the capacity: the caller ends it), INVALID for
  * other states, NOMEM. */
-NODISCARD struct status agent_core_adopt(struct agent_core *c, uint64_t now_us,
-                                         const struct instance_report *r, uint64_t timeout_ms);
+struct status agent_core_adopt(struct agent_core *c, uint64_t now_us,
+                               const struct instance_report *r, uint64_t timeout_ms);
 /* The time that an adopted instance still has until it must be ready; 0: as by default. Instances
  * that are not starting are ignored. */
 void agent_core_instance_startup(struct agent_core *c, uint64_t now_us, struct id128 instance,
@@ -210,9 +209,9 @@ void agent_core_instance_grace(struct agent_core *c, struct id128 instance, uint
 void agent_core_instance_idle_limit(struct agent_core *c, struct id128 instance, uint64_t idle_ms);
 /* An invocation that such an instance was given and has not answered. NOT_FOUND without the
  * instance, EXISTS (also for another attempt of a durable invocation), LIMIT, NOMEM. */
-NODISCARD struct status agent_core_adopt_attempt(struct agent_core *c, uint64_t now_us,
-                                                 const struct attempt_report *r, uint32_t left_ms,
-                                                 bool is_http);
+struct status agent_core_adopt_attempt(struct agent_core *c, uint64_t now_us,
+                                       const struct attempt_report *r, uint32_t left_ms,
+                                       bool is_http);
 
 /* The instance serves. concurrency: how many invocations its runner takes; the lower of it and the
  * function's counts. how: its origin, origin_why and phases go into reports from then on, copied;

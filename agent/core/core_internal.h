@@ -293,11 +293,11 @@ void core_background_tick(struct agent_core *c, uint64_t now_us);
 /* gpus.c: devices that instances hold. */
 /* Whether a start may have the devices that it names. CONFLICT and LIMIT say why not; the leader
  * may try again. */
-NODISCARD struct status core_gpus_check(const struct agent_core *c, const struct start *s,
-                                        struct errmsg *msg);
+struct status core_gpus_check(const struct agent_core *c, const struct start *s,
+                              struct errmsg *msg);
 /* Notes that the instance holds these devices. NOMEM. */
-NODISCARD struct status core_gpus_hold(struct agent_core *c, struct core_instance *i,
-                                       const struct text *gpus, size_t count);
+struct status core_gpus_hold(struct agent_core *c, struct core_instance *i, const struct text *gpus,
+                             size_t count);
 void core_gpus_let_go(struct agent_core *c, struct core_instance *i);
 void core_gpus_doubt(const struct agent_core *c, const struct core_instance *i);
 
@@ -357,7 +357,7 @@ uint64_t core_holds_tick(struct agent_core *c, uint64_t now_us);
 
 /* core_leases.c */
 /* Tells the environment if the earliest lease of the instance's attempts has changed. */
-NODISCARD struct status core_lease_pass(struct agent_core *c, struct core_instance *i);
+struct status core_lease_pass(struct agent_core *c, struct core_instance *i);
 /* The attempts with a lease, which the caller frees; NULL: none, or no memory. */
 struct attempt_report *core_leases_list(const struct agent_core *c, size_t *count);
 void core_leases_renew(struct agent_core *c, uint64_t now_us, const struct lease_renewal *m);

@@ -126,14 +126,15 @@ static bool fits(const struct agent_core *c, uint32_t cpu_millis, uint64_t memor
                                ? c->config.memory_bytes - c->memory_bytes_used
                                : 0;
     if (cpu_millis > cpu_free) {
-        (void)status_fail(msg, STATUS_LIMIT, "cpu: %um requested, %llum of %um free", cpu_millis,
-                          (unsigned long long)cpu_free, c->config.cpu_millis);
+        status_ignore(status_fail(msg, STATUS_LIMIT, "cpu: %um requested, %llum of %um free",
+                                  cpu_millis, (unsigned long long)cpu_free, c->config.cpu_millis));
         return false;
     }
     if (memory_bytes > memory_free) {
-        (void)status_fail(msg, STATUS_LIMIT, "memory: %llu bytes requested, %llu of %llu free",
-                          (unsigned long long)memory_bytes, (unsigned long long)memory_free,
-                          (unsigned long long)c->config.memory_bytes);
+        status_ignore(status_fail(msg, STATUS_LIMIT,
+                                  "memory: %llu bytes requested, %llu of %llu free",
+                                  (unsigned long long)memory_bytes, (unsigned long long)memory_free,
+                                  (unsigned long long)c->config.memory_bytes));
         return false;
     }
     return true;

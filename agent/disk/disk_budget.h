@@ -41,8 +41,7 @@ void disk_listing_add(struct disk_listing *l, struct disk_item item);
 void disk_use_note(struct disk_use *use, const char *function);
 
 /* Borrows the path of the data directory. NOMEM. */
-NODISCARD struct status disk_budget_open(struct disk_budget **out, uv_loop_t *loop,
-                                         const char *data);
+struct status disk_budget_open(struct disk_budget **out, uv_loop_t *loop, const char *data);
 /* Calls no store any more. The loop frees the memory. NULL is fine. */
 void disk_budget_close(struct disk_budget *b);
 void disk_budget_attach(struct disk_budget *b, enum stored_kind kind, struct disk_store store);
@@ -51,8 +50,8 @@ void disk_budget_share(struct disk_budget *b, bool shared);
 
 /* Precedes a start, and counts its code and images as used, so that its own requests for space
  * evict them last. LIMIT: the disk is full. */
-NODISCARD struct status disk_budget_expect(struct disk_budget *b, const struct digest *ids,
-                                           size_t count, struct errmsg *msg);
+struct status disk_budget_expect(struct disk_budget *b, const struct digest *ids, size_t count,
+                                 struct errmsg *msg);
 
 /* The share never refuses a namespace's first code, so that its small functions can start. */
 enum { DISK_CODE_ALLOWANCE_BYTES = 16 << 20 };
@@ -64,8 +63,8 @@ struct disk_request {
 };
 /* Evicts until the request fits. A store also calls this when an idle item comes into use, because
  * the item then counts toward the namespace's share. LIMIT; nothing is evicted then. */
-NODISCARD struct status disk_budget_admit(struct disk_budget *b, const struct disk_request *request,
-                                          struct errmsg *msg);
+struct status disk_budget_admit(struct disk_budget *b, const struct disk_request *request,
+                                struct errmsg *msg);
 /* Whether admitted writes must wait, because the space of deleted items has not returned yet. */
 bool disk_budget_must_wait(const struct disk_budget *b, enum stored_kind kind);
 /* Whether so many more bytes fit without an eviction. */

@@ -10,14 +10,13 @@
 
 /* Removes the entries of connections that were begun from this address; the length of `from` does
  * not matter. Reads the kernel's table once, which can take some ten milliseconds. IO, DENIED. */
-NODISCARD struct status conntrack_forget(const struct ip_range *from, struct errmsg *msg);
+struct status conntrack_forget(const struct ip_range *from, struct errmsg *msg);
 
 /* Does the connection go? target is NULL when it is neither TCP nor UDP. */
 typedef bool (*conntrack_judge)(void *arg, const struct ip_range *from,
                                 const struct egress_target *target);
 /* Asks about each IPv4 or IPv6 connection, and removes the entries of those that go. As
  * conntrack_forget. */
-NODISCARD struct status conntrack_forget_some(bool v6, conntrack_judge judge, void *arg,
-                                              struct errmsg *msg);
+struct status conntrack_forget_some(bool v6, conntrack_judge judge, void *arg, struct errmsg *msg);
 
 #endif

@@ -423,7 +423,8 @@ struct status egress_open(struct egress **out, uv_loop_t *loop, const char *data
     e->ports_digest = egress_host_ports_load(e->host);
     e->off = network->off;
     if (network->off) {
-        (void)status_fail(&e->why_not, STATUS_UNSUPPORTED, "network.egress is off on this node");
+        status_ignore(
+            status_fail(&e->why_not, STATUS_UNSUPPORTED, "network.egress is off on this node"));
     } else {
         e->able = status_is_ok(egress_host_probe(e->host, &e->why_not));
     }

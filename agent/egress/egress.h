@@ -35,9 +35,8 @@ struct egress_stats {
 
 /* Opens the module and tries whether this machine can make networks; the answer is egress_able's.
  * network and texts are borrowed for the module's life. NOMEM, IO. */
-NODISCARD struct status egress_open(struct egress **out, uv_loop_t *loop, const char *data,
-                                    const char *node, const struct config_network *network,
-                                    struct errmsg *msg);
+struct status egress_open(struct egress **out, uv_loop_t *loop, const char *data, const char *node,
+                          const struct config_network *network, struct errmsg *msg);
 /* Finishes the queued work, and removes the node's rules when no instance has a network. `closed`
  * is called from the loop, once the module is freed. */
 void egress_close(struct egress *e, void (*closed)(void *data), void *data);
@@ -59,9 +58,8 @@ struct egress_wish {
 
 /* Makes the network of an instance that has none. UNSUPPORTED when this node cannot; NOMEM, IO;
  * then wait is not called. */
-NODISCARD struct status egress_add(struct egress *e, struct id128 instance,
-                                   const struct egress_wish *wish, struct egress_wait *wait,
-                                   struct errmsg *msg);
+struct status egress_add(struct egress *e, struct id128 instance, const struct egress_wish *wish,
+                         struct egress_wait *wait, struct errmsg *msg);
 /* Cancels the call of wait->done. The network may exist all the same: remove it with
  * egress_remove. */
 void egress_forget(struct egress *e, const struct egress_wait *wait);

@@ -37,35 +37,32 @@ struct egress_host;
 
 /* Makes DATA/netns, and writes what running cells see of the resolver. network is borrowed. NOMEM,
  * IO. */
-NODISCARD struct status egress_host_open(struct egress_host **out, const char *data,
-                                         const char *node, const struct config_network *network,
-                                         struct errmsg *msg);
+struct status egress_host_open(struct egress_host **out, const char *data, const char *node,
+                               const struct config_network *network, struct errmsg *msg);
 /* Frees the module; namespaces and rules stay. NULL is fine. */
 void egress_host_close(struct egress_host *h);
 
 /* Checks that this process can make networks: tries all of it in a namespace that is gone
  * afterwards. */
-NODISCARD struct status egress_host_probe(const struct egress_host *h, struct errmsg *msg);
+struct status egress_host_probe(const struct egress_host *h, struct errmsg *msg);
 
 /* Begins to watch the table for changes by others; without it egress_host_watch only sees whether
  * there is a table. *fd, the module's, is readable when somebody may have changed something. Once.
  * NOMEM, IO, DENIED. */
-NODISCARD struct status egress_host_listen(struct egress_host *h, int *fd, struct errmsg *msg);
+struct status egress_host_listen(struct egress_host *h, int *fd, struct errmsg *msg);
 
 /* Keeps all cells from these schedulers, those that run at once. A name that is not found keeps the
  * addresses that it had. UNAVAILABLE: some names have no address; the others are refused. NOMEM,
  * IO: nothing has changed. */
-NODISCARD struct status egress_host_schedulers(struct egress_host *h, char *const *addresses,
-                                               size_t count, const struct shield_found *found,
-                                               struct errmsg *msg);
+struct status egress_host_schedulers(struct egress_host *h, char *const *addresses, size_t count,
+                                     const struct shield_found *found, struct errmsg *msg);
 
 /* Takes over the open ports of a former agent, and returns their digest. Call it once, before any
  * rules are made. */
 uint64_t egress_host_ports_load(struct egress_host *h);
 /* Replaces the open ports (open_ports.h), also for running cells and their connections. INVALID,
  * LIMIT, NOMEM, IO. */
-NODISCARD struct status egress_host_ports(struct egress_host *h, struct bytes text,
-                                          struct errmsg *msg);
+struct status egress_host_ports(struct egress_host *h, struct bytes text, struct errmsg *msg);
 
 struct egress_request {
     int netns_fd; /* the network namespace that the cell has already, or -1 */
@@ -77,12 +74,11 @@ struct egress_request {
 /* Makes an instance's network. Nothing is left on failure. UNSUPPORTED
  * (an IPv6 rule where nothing forwards IPv6), LIMIT (the address range is used up), INVALID,
  * EXISTS, IO, NOMEM. */
-NODISCARD struct status egress_host_add(struct egress_host *h, const char *id,
-                                        const struct egress_request *request, struct errmsg *msg);
+struct status egress_host_add(struct egress_host *h, const char *id,
+                              const struct egress_request *request, struct errmsg *msg);
 /* Removes an instance's network, and the kernel's entries of its connections. A missing network is
  * fine. IO. */
-NODISCARD struct status egress_host_remove(struct egress_host *h, const char *id,
-                                           struct errmsg *msg);
+struct status egress_host_remove(struct egress_host *h, const char *id, struct errmsg *msg);
 /* Calls fn for each instance that has a network, or had one when its agent died. */
 void egress_host_each(const struct egress_host *h, void (*fn)(void *arg, const char *id),
                       void *arg);
@@ -90,21 +86,21 @@ void egress_host_each(const struct egress_host *h, void (*fn)(void *arg, const c
 /* Makes the table as this agent wants it, with the rules of adopted networks. Call it at the start,
  * when instances of a former agent have networks. After a failure egress_host_watch tries again.
  * IO, NOMEM. */
-NODISCARD struct status egress_host_adopt(struct egress_host *h, struct errmsg *msg);
+struct status egress_host_adopt(struct egress_host *h, struct errmsg *msg);
 
 /* Puts the rules back when somebody else has touched them since the last call: egress_host_listen's
  * fd says when to look. *restored tells whether that was so. IO, NOMEM: the next call tries again.
  */
-NODISCARD struct status egress_host_look(struct egress_host *h, bool *restored, struct errmsg *msg);
+struct status egress_host_look(struct egress_host *h, bool *restored, struct errmsg *msg);
 /* Looks, whether or not anything was told, and follows the machine's own forwarding setting.
  * *refused: packets refused since the table was made. As egress_host_look. */
-NODISCARD struct status egress_host_watch(struct egress_host *h, uint64_t *refused, bool *restored,
-                                          struct errmsg *msg);
+struct status egress_host_watch(struct egress_host *h, uint64_t *refused, bool *restored,
+                                struct errmsg *msg);
 
 /* Removes the table and the forwarding, a former agent's too, unless instances have networks. */
 void egress_host_end(struct egress_host *h);
 
 /* Removes all networks of a data folder whose agent has ended, with the table. IO. */
-NODISCARD struct status egress_host_clear(const char *data, struct errmsg *msg);
+struct status egress_host_clear(const char *data, struct errmsg *msg);
 
 #endif

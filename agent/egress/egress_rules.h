@@ -70,8 +70,8 @@ struct egress_table {
     struct open_ports open;
 };
 /* Writes the text of the table. NOMEM. */
-NODISCARD struct status egress_table_text(const struct egress_table *t, struct buffer *out);
-NODISCARD struct status egress_table_remove_text(const char *table, struct buffer *out);
+struct status egress_table_text(const struct egress_table *t, struct buffer *out);
+struct status egress_table_remove_text(const char *table, struct buffer *out);
 /* Writes a short text after which nothing leaves any cell of this machine, until the table is
  * removed: all rules of many cells take the kernel a second. */
 void egress_shut_text(const char *table, char out[EGRESS_SHUT_BYTES]);
@@ -85,15 +85,14 @@ struct egress_cell {
 };
 
 /* Writes the text of one cell's chain: what the cell may reach. NOMEM. */
-NODISCARD struct status egress_cell_text(const struct egress_table *t,
-                                         const struct egress_cell *cell, struct buffer *out);
-NODISCARD struct status egress_cell_remove_text(const char *table, const struct egress_place *place,
-                                                struct buffer *out);
+struct status egress_cell_text(const struct egress_table *t, const struct egress_cell *cell,
+                               struct buffer *out);
+struct status egress_cell_remove_text(const char *table, const struct egress_place *place,
+                                      struct buffer *out);
 
 /* Reads what egress_cell_text wrote, now or in an older version. INVALID when the text does not
  * say whose it is; a rule that is none is left out, and so opens nothing. */
-NODISCARD struct status egress_cell_read(struct bytes text, struct egress_cell *out,
-                                         struct errmsg *msg);
+struct status egress_cell_read(struct bytes text, struct egress_cell *out, struct errmsg *msg);
 
 /* Where a connection leads, as its cell sees it. */
 struct egress_target {

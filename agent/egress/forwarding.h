@@ -15,8 +15,8 @@ bool forwarding_has_v6(void);
 /* Do new links forward IPv4? */
 bool forwarding_links_are_on(void);
 /* Has all links forward IPv4, those to come too. IO, DENIED. */
-NODISCARD struct status forwarding_links_on(struct errmsg *msg);
+struct status forwarding_links_on(struct errmsg *msg);
 /* Takes that back, unless ip_forward is set. IO, DENIED. */
-NODISCARD struct status forwarding_links_off(struct errmsg *msg);
+struct status forwarding_links_off(struct errmsg *msg);
 
 #endif

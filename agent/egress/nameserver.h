@@ -18,9 +18,9 @@ struct nameservers {
 
 /* Writes FOLDER/resolv.conf as the network has it now, and FOLDER/asked, where the former addresses
  * are kept while there are cells that run. IO. */
-NODISCARD struct status nameserver_write(struct nameservers *out, const char *folder,
-                                         const struct config_network *network, bool cells_run,
-                                         struct errmsg *msg);
+struct status nameserver_write(struct nameservers *out, const char *folder,
+                               const struct config_network *network, bool cells_run,
+                               struct errmsg *msg);
 /* Makes the first IPv4 nameserver of that resolv.conf which cells can reach the network's resolver.
  * False: the file names none. */
 bool nameserver_adopt(struct config_network *network, const char *path);

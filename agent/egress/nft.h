@@ -12,14 +12,14 @@
 
 /* Applies the text as one transaction: all of it or nothing. NOMEM; IO with nft's first
  * complaint; UNSUPPORTED without the library. */
-NODISCARD struct status nft_apply(const char *text, struct errmsg *msg);
+struct status nft_apply(const char *text, struct errmsg *msg);
 
 /* Runs a list command. *out is the array of its JSON output, or NULL, and the caller's. */
-NODISCARD struct status nft_list(const char *text, json_t **out, struct errmsg *msg);
+struct status nft_list(const char *text, json_t **out, struct errmsg *msg);
 
 /* Reads how many packets a counter of a table of the family inet has counted. NOT_FOUND, NOMEM,
  * IO. */
-NODISCARD struct status nft_counter(const char *table, const char *counter, uint64_t *packets,
-                                    struct errmsg *msg);
+struct status nft_counter(const char *table, const char *counter, uint64_t *packets,
+                          struct errmsg *msg);
 
 #endif

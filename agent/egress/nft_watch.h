@@ -19,8 +19,7 @@ struct nft_watch;
 
 /* Watches a table of the family inet in the calling thread's network namespace, whether or not it
  * exists. NOMEM, IO, DENIED. */
-NODISCARD struct status nft_watch_open(struct nft_watch **out, const char *table,
-                                       struct errmsg *msg);
+struct status nft_watch_open(struct nft_watch **out, const char *table, struct errmsg *msg);
 /* NULL is fine. */
 void nft_watch_close(struct nft_watch *w);
 /* Readable while there is something to take; the module's. */

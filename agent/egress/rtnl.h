@@ -13,29 +13,27 @@ enum { RTNL_NAME_BYTES = 16, RTNL_HARDWARE_BYTES = 6 };
 struct rtnl;
 
 /* Opens a socket in the calling thread's network namespace. IO, NOMEM. */
-NODISCARD struct status rtnl_open(struct rtnl **out, struct errmsg *msg);
+struct status rtnl_open(struct rtnl **out, struct errmsg *msg);
 /* NULL is fine. */
 void rtnl_close(struct rtnl *r);
 
 /* Makes a pair: name here, peer in the namespace of peer_ns. EXISTS when the name is taken; IO,
  * DENIED. */
-NODISCARD struct status rtnl_veth_add(struct rtnl *r, const char *name, const char *peer,
-                                      int peer_ns, struct errmsg *msg);
+struct status rtnl_veth_add(struct rtnl *r, const char *name, const char *peer, int peer_ns,
+                            struct errmsg *msg);
 /* Deletes the link. NOT_FOUND when there is no such link. */
-NODISCARD struct status rtnl_link_delete(struct rtnl *r, const char *name, struct errmsg *msg);
+struct status rtnl_link_delete(struct rtnl *r, const char *name, struct errmsg *msg);
 /* Brings the link up, without a link-local address. */
-NODISCARD struct status rtnl_link_up(struct rtnl *r, const char *name, struct errmsg *msg);
+struct status rtnl_link_up(struct rtnl *r, const char *name, struct errmsg *msg);
 /* Brings the link down. NOT_FOUND when there is no such link. */
-NODISCARD struct status rtnl_link_down(struct rtnl *r, const char *name, struct errmsg *msg);
+struct status rtnl_link_down(struct rtnl *r, const char *name, struct errmsg *msg);
 /* Sets the link's hardware address. The link must be down. */
-NODISCARD struct status rtnl_hardware_set(struct rtnl *r, const char *name,
-                                          const uint8_t address[RTNL_HARDWARE_BYTES],
-                                          struct errmsg *msg);
+struct status rtnl_hardware_set(struct rtnl *r, const char *name,
+                                const uint8_t address[RTNL_HARDWARE_BYTES], struct errmsg *msg);
 /* Adds the address with its prefix length, without duplicate address detection. */
-NODISCARD struct status rtnl_address_add(struct rtnl *r, const char *name,
-                                         const struct ip_range *address, struct errmsg *msg);
+struct status rtnl_address_add(struct rtnl *r, const char *name, const struct ip_range *address,
+                               struct errmsg *msg);
 /* Adds a default route through the gateway, one address. */
-NODISCARD struct status rtnl_route_add(struct rtnl *r, const struct ip_range *gateway,
-                                       struct errmsg *msg);
+struct status rtnl_route_add(struct rtnl *r, const struct ip_range *gateway, struct errmsg *msg);
 
 #endif

@@ -27,9 +27,8 @@ void shield_look_up(char *const *addresses, size_t count, struct shield_found *o
 
 /* Puts together what was found; a name that was not found keeps the addresses that it had.
  * UNAVAILABLE: some names have no address; *out has the others all the same. */
-NODISCARD struct status shield_next(const struct shield *before, char *const *addresses,
-                                    size_t count, const struct shield_found *found,
-                                    struct shield *out, struct errmsg *msg);
+struct status shield_next(const struct shield *before, char *const *addresses, size_t count,
+                          const struct shield_found *found, struct shield *out, struct errmsg *msg);
 /* Do both hold the same addresses? */
 bool shield_equal(const struct shield *a, const struct shield *b);
 

@@ -37,9 +37,9 @@ struct snapshot_exchange_config {
 };
 
 /* Opens the module, and listens. EXISTS (the address is taken), INVALID, NOMEM, IO. */
-NODISCARD struct status snapshot_exchange_open(struct snapshot_exchange **out,
-                                               const struct snapshot_exchange_config *config,
-                                               struct errmsg *msg);
+struct status snapshot_exchange_open(struct snapshot_exchange **out,
+                                     const struct snapshot_exchange_config *config,
+                                     struct errmsg *msg);
 /* Closes all connections. `closed` is called from the loop, once the module is freed. Call it
  * before snapshots_close. */
 void snapshot_exchange_close(struct snapshot_exchange *x, void (*closed)(void *data), void *data);
@@ -55,7 +55,7 @@ void snapshot_exchange_advertise(struct snapshot_exchange *x, const char *addres
 void snapshot_exchange_consider(struct snapshot_exchange *x, const struct start *s);
 bool snapshot_exchange_expects(struct snapshot_exchange *x, const struct digest *revision);
 
-NODISCARD struct status snapshot_exchange_renew(struct snapshot_exchange *x,
-                                                const struct tls_identity *own, struct errmsg *msg);
+struct status snapshot_exchange_renew(struct snapshot_exchange *x, const struct tls_identity *own,
+                                      struct errmsg *msg);
 
 #endif

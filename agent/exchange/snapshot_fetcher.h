@@ -28,9 +28,9 @@ struct snapshot_fetcher_env {
 struct snapshot_fetcher;
 
 /* Opens the module, which dials the lanes of that hub. NOMEM. */
-NODISCARD struct status snapshot_fetcher_open(struct snapshot_fetcher **out, uv_loop_t *loop,
-                                              struct snapshots *snapshots, struct link_hub *hub,
-                                              const struct snapshot_fetcher_env *env);
+struct status snapshot_fetcher_open(struct snapshot_fetcher **out, uv_loop_t *loop,
+                                    struct snapshots *snapshots, struct link_hub *hub,
+                                    const struct snapshot_fetcher_env *env);
 /* Gives up the snapshot on its way, without a call of the environment. `closed` is called from the
  * loop, once the module is freed. Call it before snapshots_close. */
 void snapshot_fetcher_close(struct snapshot_fetcher *f, void (*closed)(void *data), void *data);

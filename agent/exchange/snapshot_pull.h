@@ -32,6 +32,6 @@ struct snapshot_pull {
 
 /* On success the store has the snapshot. Otherwise nothing is left of it, and the error is that of
  * the last source, or CANCELED. */
-NODISCARD struct status snapshot_pull(struct snapshot_pull *pull, struct errmsg *msg);
+struct status snapshot_pull(struct snapshot_pull *pull, struct errmsg *msg);
 
 #endif

@@ -10,7 +10,7 @@
 
 /* Answers a LANE_GET_MANIFEST or a LANE_GET_SNAPSHOT. `snapshots` is NULL on a node without
  * snapshots. Fails only if the lane does. */
-NODISCARD struct status snapshot_serve(const struct snapshots *snapshots, struct lane *l,
-                                       const struct lane_request *request, struct buffer *scratch);
+struct status snapshot_serve(const struct snapshots *snapshots, struct lane *l,
+                             const struct lane_request *request, struct buffer *scratch);
 
 #endif

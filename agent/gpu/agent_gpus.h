@@ -18,8 +18,8 @@ enum { AGENT_GPUS_AGAIN_BEATS = 30, AGENT_GPUS_LOOK_MS_MIN = 5, AGENT_GPUS_LOOK_
 struct agent_gpus;
 
 /* config is borrowed for the call. Errors are those of gpu_open. */
-NODISCARD struct status agent_gpus_open(struct agent_gpus **out, const struct agent_config *config,
-                                        struct errmsg *msg);
+struct status agent_gpus_open(struct agent_gpus **out, const struct agent_config *config,
+                              struct errmsg *msg);
 void agent_gpus_close(struct agent_gpus *g); /* NULL is fine */
 /* Sets the devices that instances hold; all others are free. */
 void agent_gpus_use(struct agent_gpus *g, const char *const *uuids, size_t count);
@@ -31,8 +31,8 @@ bool agent_gpus_look(struct agent_gpus *g, uint64_t now_us);
 uint32_t agent_gpus_look_ms(const struct agent_gpus *g);
 /* Collects what a cell needs for the devices that the start names: nothing but variables when they
  * are simulated. Errors are those of gpu_inject. The caller closes *out. */
-NODISCARD struct status agent_gpus_inject(const struct agent_gpus *g, const struct start *s,
-                                          struct gpu_edits *out, struct errmsg *msg);
+struct status agent_gpus_inject(const struct agent_gpus *g, const struct start *s,
+                                struct gpu_edits *out, struct errmsg *msg);
 /* Writes the path of the driver's libcuda.so.1 on this machine, as cells with these devices get
  * it, or else the bare name, for the loader to find. */
 void agent_gpus_libcuda(const struct agent_gpus *g, const struct text *gpus, size_t count,

@@ -69,8 +69,8 @@ struct cdi_spec {
 
 /* Decodes a file's bytes; yaml says which language it is in. INVALID, LIMIT, UNSUPPORTED (another
  * version), NOMEM; msg begins with name. *out is written only on success. */
-NODISCARD struct status cdi_parse(const char *name, struct bytes text, bool yaml,
-                                  struct cdi_spec *out, struct errmsg *msg);
+struct status cdi_parse(const char *name, struct bytes text, bool yaml, struct cdi_spec *out,
+                        struct errmsg *msg);
 void cdi_spec_close(struct cdi_spec *spec);
 
 /* The files that describe GPUs. The specification prefers later files. */
@@ -86,10 +86,10 @@ void cdi_files_init(struct cdi_files *files, const char *const *folders, size_t 
 void cdi_files_close(struct cdi_files *files);
 
 /* Allocates empty lists with the capacity of the limits above. NOMEM. */
-NODISCARD struct status cdi_edits_open(struct cdi_edits *edits, struct arena *a);
+struct status cdi_edits_open(struct cdi_edits *edits, struct arena *a);
 /* Copies the entries that `to` lacks into the arena. LIMIT, NOMEM. */
-NODISCARD struct status cdi_edits_add(struct arena *a, struct cdi_edits *to,
-                                      const struct cdi_edits *from, struct errmsg *msg);
+struct status cdi_edits_add(struct arena *a, struct cdi_edits *to, const struct cdi_edits *from,
+                            struct errmsg *msg);
 
 /* Returns the last component of a path. */
 const char *cdi_base_name(const char *path);

@@ -76,11 +76,11 @@ struct devices {
 
 /* Loads the library and initialises it. Without library or driver s->state is NONE, with another
  * error FAILING; s->why has the reason and the status is not OK. Call devices_end in any case. */
-NODISCARD struct status devices_begin(struct devices *d, const char *path, struct gpu_snapshot *s);
+struct status devices_begin(struct devices *d, const char *path, struct gpu_snapshot *s);
 /* Reads all devices into s, which is whole afterwards. UNAVAILABLE, with s as above: the session is
  * over. CONFLICT, with s untouched: it is over because there are more or fewer devices than at its
  * beginning. */
-NODISCARD struct status devices_read(struct devices *d, struct gpu_snapshot *s);
+struct status devices_read(struct devices *d, struct gpu_snapshot *s);
 /* Waits up to wait_ms for an error of a device. True: an error came, read the devices again.
  * *waited is false when no device can be listened to; the call returns false at once then. */
 bool devices_listen(struct devices *d, uint32_t wait_ms, bool *waited);

@@ -15,7 +15,7 @@ struct driver_place {
 
 /* Adds a mount for each file to lists from cdi_edits_open. NOT_FOUND: libcuda is missing; msg is
  * "CAUSE; fix: WHAT TO DO". LIMIT, NOMEM. */
-NODISCARD struct status driver_files_add(struct driver_place place, struct arena *a,
-                                         struct cdi_edits *to, struct errmsg *msg);
+struct status driver_files_add(struct driver_place place, struct arena *a, struct cdi_edits *to,
+                               struct errmsg *msg);
 
 #endif

@@ -44,8 +44,7 @@ struct gpu;
 
 /* Starts to read the devices. Everything that config points to is copied. NOMEM, LIMIT (more than
  * GPUS_MAX simulated devices, a path that is too long), INTERNAL (no thread). */
-NODISCARD struct status gpu_open(struct gpu **out, const struct gpu_config *config,
-                                 struct errmsg *msg);
+struct status gpu_open(struct gpu **out, const struct gpu_config *config, struct errmsg *msg);
 /* Ends the thread. A thread that the driver holds up for more than GPU_CLOSE_MS is left behind.
  * NULL is fine. */
 void gpu_close(struct gpu *g);

@@ -12,7 +12,7 @@ enum { GPU_HOLDERS_MAX = 1024 }; /* pairs of a device and a function */
 struct gpu_metrics;
 
 /* Opens the metrics. The registry is borrowed, and freed after them. NOMEM. */
-NODISCARD struct status gpu_metrics_open(struct gpu_metrics **out, struct metrics *registry);
+struct status gpu_metrics_open(struct gpu_metrics **out, struct metrics *registry);
 void gpu_metrics_close(struct gpu_metrics *m); /* NULL is fine */
 /* Updates all series. Series of devices that are gone, and of numbers that the driver does not
  * tell, end. */

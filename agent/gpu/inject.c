@@ -139,8 +139,8 @@ static struct status device_match(const struct cdi_spec *spec, const struct gpu_
 
 static void stale_note(struct injection *in, const char *file, const char *why)
 {
-    (void)status_fail(in->skipped, STATUS_NOT_FOUND, "the CDI file %.120s is stale: %.200s", file,
-                      why);
+    status_ignore(status_fail(in->skipped, STATUS_NOT_FOUND, "the CDI file %.120s is stale: %.200s",
+                              file, why));
 }
 
 static struct status entry_add(struct injection *in, size_t file, const struct cdi_device *d,
@@ -282,7 +282,8 @@ struct status gpu_inject(const struct gpu_sources *sources, const struct gpu_wan
     struct injection in = {.sources = sources, .skipped = skipped};
     cdi_files_init(&in.files, sources->folders, sources->folders_count, skipped);
     if (skipped->text[0] != '\0') {
-        (void)status_prefix(skipped, status_of(STATUS_INVALID), "a CDI file cannot be read");
+        status_ignore(
+            status_prefix(skipped, status_of(STATUS_INVALID), "a CDI file cannot be read"));
     }
     const struct status s = inject(&in, wanted, count, msg);
     cdi_files_close(&in.files);

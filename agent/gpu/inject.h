@@ -50,10 +50,9 @@ struct gpu_sources {
  * LIMIT, NOMEM. Except for NOMEM, msg is "CAUSE; fix: WHAT TO RUN", and each part has less than 250
  * bytes. *out is written only on success. *skipped says why a CDI file was passed over, or is
  * empty. */
-NODISCARD struct status gpu_inject(const struct gpu_sources *sources,
-                                   const struct gpu_wanted *wanted, size_t count,
-                                   struct gpu_edits *out, struct errmsg *skipped,
-                                   struct errmsg *msg);
+struct status gpu_inject(const struct gpu_sources *sources, const struct gpu_wanted *wanted,
+                         size_t count, struct gpu_edits *out, struct errmsg *skipped,
+                         struct errmsg *msg);
 void gpu_edits_close(struct gpu_edits *e); /* zeros are fine */
 
 /* Returns a value that changes with the driver's version, when its libcuda is removed, and when a

@@ -162,7 +162,7 @@ struct nvml {
 /* Loads the library; path NULL: NVML_LIBRARY, as the loader finds it. The library is not
  * initialised yet. NOT_FOUND without a library, UNSUPPORTED when the library lacks a function that
  * everything needs. After an error *n is closed. */
-NODISCARD struct status nvml_open(struct nvml *n, const char *path, struct errmsg *msg);
+struct status nvml_open(struct nvml *n, const char *path, struct errmsg *msg);
 /* Unloads the library. A closed *n is fine. */
 void nvml_close(struct nvml *n);
 /* Writes the directory of the loaded library's file, without symbolic links, or "". */

@@ -108,24 +108,25 @@ enum parked_fit parked_fits(const char *made, const struct gpu_inventory *i,
     int made_driver = (int)strcspn(made, ",");
     int now_driver = (int)strcspn(now, ",");
     if (made_driver != now_driver || strncmp(made, now, (size_t)made_driver) != 0) {
-        (void)status_fail(msg, STATUS_CONFLICT,
-                          "GPU driver: it was created with %.*s and this node has %.*s",
-                          made_driver, made, now_driver, now);
+        status_ignore(status_fail(msg, STATUS_CONFLICT,
+                                  "GPU driver: it was created with %.*s and this node has %.*s",
+                                  made_driver, made, now_driver, now));
         return PARKED_STALE;
     }
     const char *from = uuids_of(made);
     size_t kind = (size_t)(from - made);
     if (strncmp(made, now, kind) != 0) {
-        (void)status_fail(msg, STATUS_CONFLICT,
-                          "its snapshot was created on another kind of GPU: %s", made);
+        status_ignore(status_fail(msg, STATUS_CONFLICT,
+                                  "its snapshot was created on another kind of GPU: %s", made));
         return PARKED_ELSEWHERE;
     }
     /* Of MIG instances the driver does not say that it can. */
     if (strncmp(from, "MIG", 3) == 0) {
-        (void)status_fail(msg, STATUS_CONFLICT,
-                          "its snapshot was created on %s, and the driver restores device memory "
-                          "only to the same GPU",
-                          from);
+        status_ignore(
+            status_fail(msg, STATUS_CONFLICT,
+                        "its snapshot was created on %s, and the driver restores device memory "
+                        "only to the same GPU",
+                        from));
         return PARKED_ELSEWHERE;
     }
     return PARKED_MOVES;

@@ -18,9 +18,8 @@ enum {
  * snapshot of this instance is possible, because the driver is too old, or the devices are
  * simulated, of different kinds, or more than PARKED_GPUS_MAX. UNAVAILABLE: they are not devices of
  * this node at the moment. */
-NODISCARD struct status parked_write(const struct gpu_inventory *i, const struct text *gpus,
-                                     size_t count, char out[static PARKED_TEXT_BYTES],
-                                     struct errmsg *msg);
+struct status parked_write(const struct gpu_inventory *i, const struct text *gpus, size_t count,
+                           char out[static PARKED_TEXT_BYTES], struct errmsg *msg);
 
 enum parked_fit {
     PARKED_FITS,

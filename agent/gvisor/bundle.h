@@ -28,8 +28,7 @@
  * the machine, each with its NUL, that are to be mounted below rootfs/ before runsc begins: it has
  * several threads for each mount that the text names. The message starts with the step's name.
  * INVALID where a mount point would lie behind a link of the image; LIMIT, IO, NOMEM. */
-NODISCARD struct status bundle_make(const struct cell_spec *spec, const struct overlays *overlays,
-                                    struct buffer *config, struct buffer *binds,
-                                    struct errmsg *msg);
+struct status bundle_make(const struct cell_spec *spec, const struct overlays *overlays,
+                          struct buffer *config, struct buffer *binds, struct errmsg *msg);
 
 #endif

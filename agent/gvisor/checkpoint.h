@@ -20,10 +20,10 @@
  * as runsc_image.h says, and ends it. bytes_max: of the second. Changes the caller's namespaces
  * and working directory. UNSUPPORTED: it holds what cannot be written, which the message names;
  * FAILED with what runsc says; LIMIT, NOT_FOUND, IO. */
-NODISCARD struct status checkpoint_write(pid_t pid, int state_fd, int memory_fd, uint64_t bytes_max,
-                                         struct errmsg *msg);
+struct status checkpoint_write(pid_t pid, int state_fd, int memory_fd, uint64_t bytes_max,
+                               struct errmsg *msg);
 
 /* Makes the working directory one that runsc restores from, where RUNSC_FD is the image. IO. */
-NODISCARD struct status checkpoint_link(struct errmsg *msg);
+struct status checkpoint_link(struct errmsg *msg);
 
 #endif

@@ -18,8 +18,7 @@ const char *identity_hostname(const struct cell_spec *spec);
 /* runsc accesses files as the host's root. In a volume without an ID-mapped mount, an image could
  * therefore act as any user of the host. With such a volume, this changes the specification to
  * the namespace's user or else to CELL_INSIDE_UID, and logs that. Fails like volume_trees_open. */
-NODISCARD struct status identity_restrict(struct cell_spec *spec, struct logring *log,
-                                          struct errmsg *msg);
+struct status identity_restrict(struct cell_spec *spec, struct logring *log, struct errmsg *msg);
 /* Whether the sandbox may have such a volume. */
 bool identity_is_restricted(const struct cell_spec *spec);
 

@@ -9,6 +9,6 @@
 #include "agent/cell/common/cell.h"
 
 /* UNSUPPORTED if such a runsc would write to a shared volume on MooseFS. */
-NODISCARD struct status late_close_check(const struct cell_spec *spec, struct errmsg *msg);
+struct status late_close_check(const struct cell_spec *spec, struct errmsg *msg);
 
 #endif

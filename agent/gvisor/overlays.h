@@ -21,8 +21,7 @@ struct overlays {
 #define OVERLAYS_NONE ((struct overlays){-1, -1, -1})
 
 /* *o starts as OVERLAYS_NONE. Close it in every case. */
-NODISCARD struct status overlays_open(struct overlays *o, const struct cell_spec *spec,
-                                      struct errmsg *msg);
+struct status overlays_open(struct overlays *o, const struct cell_spec *spec, struct errmsg *msg);
 /* Attaches them below the working directory. False with errno. */
 bool overlays_attach(const struct overlays *o, const struct cell_spec *spec);
 void overlays_close(struct overlays *o);

@@ -18,7 +18,7 @@ _Noreturn void runsc_exec(const char *const *args, int fd);
 
 /* Runs such a command to its end; said gets the first line of its output, errors included. FAILED
  * when its exit code is not 0, with that line as the message; IO when it cannot be started. */
-NODISCARD struct status runsc_ask(const char *const *args, int fd, char said[RUNSC_SAID_BYTES],
-                                  struct errmsg *msg);
+struct status runsc_ask(const char *const *args, int fd, char said[RUNSC_SAID_BYTES],
+                        struct errmsg *msg);
 
 #endif

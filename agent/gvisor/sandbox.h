@@ -46,16 +46,14 @@ struct sandbox {
 
 /* Mounts a file system in memory at BUNDLE_SECRETS, in a mount namespace that the caller enters for
  * good and the sandbox inherits. *fd is the caller's. DENIED, IO. */
-NODISCARD struct status sandbox_secrets_folder(const struct cell_spec *spec, int *fd,
-                                               struct errmsg *msg);
+struct status sandbox_secrets_folder(const struct cell_spec *spec, int *fd, struct errmsg *msg);
 
 /* Makes the bundle (bundle.h) in the working directory and runs it. channel_fd is borrowed, and so
  * is image_fd: of a sandbox that is to be restored (checkpoint.h), -1 for any other. On failure
  * nothing runs and *cgroup is empty; on success it is open and the caller's to close. The message
  * starts with the step's name. */
-NODISCARD struct status sandbox_start(const struct cell_spec *spec, int channel_fd, int image_fd,
-                                      struct cgroup *cgroup, struct sandbox *out,
-                                      struct errmsg *msg);
+struct status sandbox_start(const struct cell_spec *spec, int channel_fd, int image_fd,
+                            struct cgroup *cgroup, struct sandbox *out, struct errmsg *msg);
 
 /* Takes the caller to where runsc finds the sandbox: into its namespaces (for processes, only the
  * caller's children enter) and its instance's folder. False with errno when that fails. */

@@ -48,19 +48,17 @@ struct attempt_file {
 };
 
 /* Makes the file. slots is 1 to ATTEMPT_FILE_SLOTS_MAX. IO, NOMEM. */
-NODISCARD struct status attempt_file_create(struct attempt_file *f, const char *path,
-                                            uint32_t slots, struct errmsg *msg);
+struct status attempt_file_create(struct attempt_file *f, const char *path, uint32_t slots,
+                                  struct errmsg *msg);
 /* Opens the file of a former agent. CORRUPT, NOT_FOUND, IO, NOMEM. */
-NODISCARD struct status attempt_file_open(struct attempt_file *f, const char *path,
-                                          struct errmsg *msg);
+struct status attempt_file_open(struct attempt_file *f, const char *path, struct errmsg *msg);
 /* Safe on zeroed memory and twice; the file stays. */
 void attempt_file_close(struct attempt_file *f);
 
 /* Takes a slot; *token is never 0. durable_term: of a durable attempt, the term of the leader that
  * sent it; 0 for others. LIMIT when all are taken. */
-NODISCARD struct status attempt_file_put(struct attempt_file *f, struct id128 invocation,
-                                         uint32_t attempt, uint64_t durable_term,
-                                         uint64_t due_unix_ms, uint64_t *token);
+struct status attempt_file_put(struct attempt_file *f, struct id128 invocation, uint32_t attempt,
+                               uint64_t durable_term, uint64_t due_unix_ms, uint64_t *token);
 /* Returns the durable_term of a slot: 0 for a token that is not in use, for attempts of calls, and
  * in files of format 1. */
 uint64_t attempt_file_term(const struct attempt_file *f, uint64_t token);

@@ -23,9 +23,8 @@ struct gvisor;
 /* Starts the probe. program: skep-gvisor, or NULL where it is not installed; runners: folder with
  * the launcher. All texts are borrowed for g's life. NOMEM. Any other failure becomes the reason of
  * gvisor_why. */
-NODISCARD struct status gvisor_open(struct gvisor **out, uv_loop_t *loop,
-                                    const struct agent_config *config, const char *program,
-                                    const char *runners);
+struct status gvisor_open(struct gvisor **out, uv_loop_t *loop, const struct agent_config *config,
+                          const char *program, const char *runners);
 /* Starts the probe again if runsc has been installed or replaced since. */
 void gvisor_look(struct gvisor *g);
 /* Starts the probe again if the last probe has failed. */

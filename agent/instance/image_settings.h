@@ -27,8 +27,7 @@ bool image_settings_keep_app(const struct start *s, bool writable_root);
 
 /* Sets the cell's user and working directory, and removes the mounts that would hide the image's
  * /app. Call it after those mounts are added. INVALID. */
-NODISCARD struct status image_settings_apply(const struct start *s,
-                                             const struct instance_place *place,
-                                             struct cell_spec *spec, struct errmsg *msg);
+struct status image_settings_apply(const struct start *s, const struct instance_place *place,
+                                   struct cell_spec *spec, struct errmsg *msg);
 
 #endif

@@ -203,9 +203,9 @@ struct instance_table {
 
 /* ---- instance.c ---- */
 /* Starts the cell; the code is there. On failure nothing runs. */
-NODISCARD struct status instance_launch(struct instance *i, struct errmsg *msg);
+struct status instance_launch(struct instance *i, struct errmsg *msg);
 /* Connects to the cell that a former agent started. On failure nothing is open. */
-NODISCARD struct status instance_attach(struct instance *i, struct errmsg *msg);
+struct status instance_attach(struct instance *i, struct errmsg *msg);
 /* Asks the cell to end. */
 void instance_signal(struct instance *i, bool kill);
 /* Removes the control group that a killed skep-cell left, and parents that are empty then. Waits up
@@ -229,7 +229,7 @@ void instance_reset(struct instance *i);
 
 /* ---- instance_runner.c ---- */
 /* Takes fd, the runner's channel, on success. IO. */
-NODISCARD struct status instance_channel_open(struct instance *i, int fd, struct errmsg *msg);
+struct status instance_channel_open(struct instance *i, int fd, struct errmsg *msg);
 /* For an instance that has exited in a batch: answers the durable attempts that had not begun, so
  * that the crash does not count against them. */
 void instance_waiting_hand_back(struct instance *i);
@@ -249,21 +249,20 @@ void instance_take_up(struct instance *i);
 
 /* instance_images.c. A start whose images this agent cannot name is INVALID: the cell would run
  * without them. After a failed get, the images that were asked for remain to be released. */
-NODISCARD struct status instance_images_check(const struct start *s, struct errmsg *msg);
-NODISCARD struct status instance_images_get(struct instance *i, const struct start *s,
-                                            struct errmsg *msg);
+struct status instance_images_check(const struct start *s, struct errmsg *msg);
+struct status instance_images_get(struct instance *i, const struct start *s, struct errmsg *msg);
 /* Sets the place's layers, which then lie in the instance's arena. NOMEM. */
-NODISCARD struct status instance_images_place(struct instance *i, const struct function_spec *spec,
-                                              struct instance_place *place);
+struct status instance_images_place(struct instance *i, const struct function_spec *spec,
+                                    struct instance_place *place);
 /* Keeps the start's code and images from being evicted for each other. Errors as
  * disk_budget_expect. */
-NODISCARD struct status instance_images_expect(const struct instance_table *t,
-                                               const struct start *s, struct errmsg *msg);
+struct status instance_images_expect(const struct instance_table *t, const struct start *s,
+                                     struct errmsg *msg);
 /* An image that has arrived counts in full. */
 struct fetch_progress instance_images_progress(struct instance *i);
 void instance_images_forget(struct instance *i);
 /* For an adopted instance. NOT_FOUND if an image is not mounted; then none is held. */
-NODISCARD struct status instance_images_hold(struct instance *i);
+struct status instance_images_hold(struct instance *i);
 void instance_images_put(struct instance *i);
 /* Lets the image store scrub, and ends the instances of an image that it finds damaged. */
 void instance_images_tick(struct instance_table *t);
@@ -277,15 +276,14 @@ void instance_fetch_came(struct instance *i);
 /* ---- instance_volumes.c ---- */
 /* Holds the start's volumes, sets meta.volumes, and waits for those that are not ready. Errors as
  * volume_store_get. */
-NODISCARD struct status instance_volumes_get(struct instance *i, const struct start *s,
-                                             struct errmsg *msg);
+struct status instance_volumes_get(struct instance *i, const struct start *s, struct errmsg *msg);
 /* Sets the place's volumes, which then lie in the instance's arena. NOMEM. */
-NODISCARD struct status instance_volumes_place(struct instance *i, const struct function_spec *spec,
-                                               struct instance_place *place);
+struct status instance_volumes_place(struct instance *i, const struct function_spec *spec,
+                                     struct instance_place *place);
 /* Writes the file `mounts` if the instance has a directory. */
-NODISCARD struct status instance_volumes_record(const struct instance *i, struct errmsg *msg);
+struct status instance_volumes_record(const struct instance *i, struct errmsg *msg);
 /* For an adopted instance. NOT_FOUND if a volume is not mounted; then none is held. */
-NODISCARD struct status instance_volumes_hold(struct instance *i);
+struct status instance_volumes_hold(struct instance *i);
 void instance_volumes_forget(struct instance *i);
 void instance_volumes_put(struct instance *i);
 /* The lease that the former agent process has left, or 0. Without a durable attempt it is
@@ -307,7 +305,7 @@ void instance_span_end(struct instance *i, struct id128 invocation, uint32_t att
 
 /* ---- instance_turn.c ---- */
 /* Starts the cell as instance_launch does, once few enough others start. */
-NODISCARD struct status instance_launch_in_turn(struct instance *i, struct errmsg *msg);
+struct status instance_launch_in_turn(struct instance *i, struct errmsg *msg);
 /* The instance is ready, or its start is over: another may begin. Safe at any time. */
 void instance_turn_end(struct instance *i);
 /* Lets the next start go ahead, if this instance is starting and holds a turn. */
@@ -333,8 +331,7 @@ void instance_gpus_forget(struct instance *i);
 /* ---- instance_secrets.c ---- */
 /* Sets secrets_fd, where the instance is to begin with secrets. INVALID when the start lacks some;
  * LIMIT, UNSUPPORTED, NOMEM, IO. */
-NODISCARD struct status instance_secrets_write(struct instance *i, const struct start *s,
-                                               struct errmsg *msg);
+struct status instance_secrets_write(struct instance *i, const struct start *s, struct errmsg *msg);
 void instance_secrets_close(struct instance *i);
 /* Called when a start has taken a standby instance. True when it has secrets: its runner hears
  * RESTORED only once they are in place. */
@@ -354,8 +351,8 @@ struct bytes instance_secrets_hide_in_output(struct instance *i, struct bytes ou
 void instance_secrets_taken(struct instance *i, const struct cell_event *e);
 
 /* ---- instance_start.c ---- */
-NODISCARD struct status instance_start_as(struct instance_table *t, const struct start *s,
-                                          const struct instance_how *how, struct errmsg *msg);
+struct status instance_start_as(struct instance_table *t, const struct start *s,
+                                const struct instance_how *how, struct errmsg *msg);
 /* Called when something that the start waits for is there, or cannot be had. */
 void instance_part_came(struct instance *i, struct status s, const char *message);
 /* Returns the time for the whole start: startup_timeout. */
@@ -373,8 +370,8 @@ void instance_hook_failed(struct instance *i, const char *why);
 void instance_start_again(struct instance *i);
 /* Describes a native cell without devices for pre-warming (prewarm.h), as
  * instance_files.c writes it. */
-NODISCARD struct status instance_blank_describe(void *data, const struct prewarm_kind *kind,
-                                                struct cell_spec *spec, struct errmsg *msg);
+struct status instance_blank_describe(void *data, const struct prewarm_kind *kind,
+                                      struct cell_spec *spec, struct errmsg *msg);
 
 /* ---- instance_table.c ---- */
 static inline uint64_t instance_now_us(void)
@@ -403,7 +400,7 @@ void instance_table_settle(struct instance_table *t);
 void instance_folder(const struct instance_table *t, struct id128 id,
                      char out[INSTANCE_PATH_BYTES_MAX]);
 /* Makes the folder. fresh: EXISTS when the folder is there already. */
-NODISCARD struct status instance_folder_make(const char *path, bool fresh, struct errmsg *msg);
+struct status instance_folder_make(const char *path, bool fresh, struct errmsg *msg);
 /* Removes the instance's folder, soon. Its log stays among those of ended instances, as a log
  * of that function; empty: not known; NULL: the log goes too. */
 void instance_folder_remove(struct instance_table *t, struct id128 id, const char *folder,
@@ -417,13 +414,13 @@ void instance_ask_take(struct instance *i, const struct runner_frame *f);
 /* instance_parts.c */
 /* Adds the flags of a durable attempt. UNSUPPORTED: the runner takes no large input; UNAVAILABLE:
  * that of a new instance may. */
-NODISCARD struct status instance_parts_flags(const struct instance *i, const struct invoke *v,
-                                             uint8_t *flags, struct errmsg *msg);
+struct status instance_parts_flags(const struct instance *i, const struct invoke *v, uint8_t *flags,
+                                   struct errmsg *msg);
 
 /* instance_streams.c */
 /* The flags of the INVOKE that the runner knows. UNSUPPORTED: it cannot take that kind of input. */
-NODISCARD struct status instance_invoke_flags(const struct instance *i, const struct invoke *v,
-                                              uint8_t *flags, struct errmsg *msg);
+struct status instance_invoke_flags(const struct instance *i, const struct invoke *v,
+                                    uint8_t *flags, struct errmsg *msg);
 /* Takes an ITEM or a CREDIT. */
 void instance_stream_take(struct instance *i, const struct runner_frame *f);
 /* Reports the streams that a former agent process has left. */

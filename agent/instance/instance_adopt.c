@@ -122,7 +122,7 @@ static bool instance_adopt(struct instance_table *t, struct id128 id,
 {
     struct instance *i = instance_new(t, id);
     if (i == NULL) {
-        (void)status_fail(msg, STATUS_NOMEM, "out of memory");
+        status_ignore(status_fail(msg, STATUS_NOMEM, "out of memory"));
         return true; /* its folder stays for another time */
     }
     char attempts[INSTANCE_PATH_BYTES_MAX + 16];

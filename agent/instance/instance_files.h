@@ -100,21 +100,20 @@ void instance_meta_of(const struct start *s, const char *cgroup, struct instance
 
 /* Writes meta.json into the folder, which is there, and the specification to a memory file, which
  * the caller closes. INVALID, LIMIT (with what is wrong), NOMEM, IO. */
-NODISCARD struct status instance_files_write(const char *folder, const struct start *s,
-                                             const struct instance_place *place,
-                                             const struct instance_meta *meta, int *spec_fd,
-                                             struct errmsg *msg);
+struct status instance_files_write(const char *folder, const struct start *s,
+                                   const struct instance_place *place,
+                                   const struct instance_meta *meta, int *spec_fd,
+                                   struct errmsg *msg);
 /* Writes FOLDER/meta.json alone. NOMEM, IO. */
-NODISCARD struct status instance_meta_write(const char *folder, const struct instance_meta *meta,
-                                            struct errmsg *msg);
+struct status instance_meta_write(const char *folder, const struct instance_meta *meta,
+                                  struct errmsg *msg);
 /* Reads FOLDER/meta.json. NOT_FOUND, IO, CORRUPT. */
-NODISCARD struct status instance_meta_read(const char *folder, struct instance_meta *out,
-                                           struct errmsg *msg);
+struct status instance_meta_read(const char *folder, struct instance_meta *out, struct errmsg *msg);
 
 /* Encode and decode the text of meta.json. NOMEM; CORRUPT names what is wrong. */
-NODISCARD struct status instance_meta_encode(const struct instance_meta *m, struct buffer *json);
-NODISCARD struct status instance_meta_decode(struct bytes json, struct instance_meta *out,
-                                             struct errmsg *msg);
+struct status instance_meta_encode(const struct instance_meta *m, struct buffer *json);
+struct status instance_meta_decode(struct bytes json, struct instance_meta *out,
+                                   struct errmsg *msg);
 
 /* The name of the agent's own instances that check a cell or a GPU. They run no user's code. */
 #define INSTANCE_CHECK_NAME "skep-check"

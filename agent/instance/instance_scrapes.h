@@ -28,8 +28,8 @@ struct instance_scrape {
 
 /* Takes the leader's metrics_query for an instance. NOT_FOUND, UNAVAILABLE, UNSUPPORTED, LIMIT; no
  * event follows then. */
-NODISCARD struct status instance_scrape_request(struct instance_table *t, uint64_t peer,
-                                                const struct message *m, struct errmsg *msg);
+struct status instance_scrape_request(struct instance_table *t, uint64_t peer,
+                                      const struct message *m, struct errmsg *msg);
 /* Takes the runner's SCRAPE. */
 void instance_scrape_take(struct instance *i, const struct runner_frame *f);
 /* Fails the open scrape, if there is one. */

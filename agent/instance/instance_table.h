@@ -176,28 +176,25 @@ struct instance_table_adoption {
 };
 
 /* As agent_env.lease. An instance that has ended needs none. IO. */
-NODISCARD struct status instance_table_lease(struct instance_table *t, struct id128 id,
-                                             uint64_t until_us);
+struct status instance_table_lease(struct instance_table *t, struct id128 id, uint64_t until_us);
 
 /* Opens the module, and makes its folders. NOMEM, IO. */
-NODISCARD struct status instance_table_open(struct instance_table **out,
-                                            const struct instance_table_config *config,
-                                            const struct instance_table_events *events,
-                                            struct errmsg *msg);
+struct status instance_table_open(struct instance_table **out,
+                                  const struct instance_table_config *config,
+                                  const struct instance_table_events *events, struct errmsg *msg);
 /* Releases all instances, which run on. `closed` is called from the loop, once the module is
  * freed. */
 void instance_table_close(struct instance_table *t, void (*closed)(void *data), void *data);
 
 /* Goes through DATA/instances: connects to living instances again, and removes dead ones. IO when
  * the folder cannot be read. */
-NODISCARD struct status instance_table_adopt(struct instance_table *t,
-                                             const struct instance_table_adoption *a,
-                                             struct errmsg *msg);
+struct status instance_table_adopt(struct instance_table *t,
+                                   const struct instance_table_adoption *a, struct errmsg *msg);
 
 /* The functions of agent_env (agent/core/agent_core.h). term: of the leader that sent the
  * invoke. */
-NODISCARD struct status instance_table_start(struct instance_table *t, const struct start *s,
-                                             struct errmsg *msg);
+struct status instance_table_start(struct instance_table *t, const struct start *s,
+                                   struct errmsg *msg);
 /* What instance_table_start_own starts. */
 struct instance_own {
     const char *code; /* a directory of this machine */
@@ -212,15 +209,13 @@ struct instance_own {
 };
 /* Starts an instance of the agent's own, whose code is a folder of this machine. A later agent does
  * not adopt it but ends it, and its log is not kept. s->revision is ignored. */
-NODISCARD struct status instance_table_start_own(struct instance_table *t, const struct start *s,
-                                                 const struct instance_own *own,
-                                                 struct errmsg *msg);
+struct status instance_table_start_own(struct instance_table *t, const struct start *s,
+                                       const struct instance_own *own, struct errmsg *msg);
 /* Starts an instance of the agent's own from the code of a revision: to make a snapshot of it
  * (files NULL: its runner says when it is ready for that, events.parked) or to try one. The
  * instance is not adopted, and its log is kept only after instance_table_keep_log. */
-NODISCARD struct status instance_table_start_trial(struct instance_table *t, const struct start *s,
-                                                   const struct cell_restore *files,
-                                                   struct errmsg *msg);
+struct status instance_table_start_trial(struct instance_table *t, const struct start *s,
+                                         const struct cell_restore *files, struct errmsg *msg);
 /* Keeps the log of such an instance among its function's. May be called until events.ended has
  * returned. */
 void instance_table_keep_log(struct instance_table *t, struct id128 instance);
@@ -230,10 +225,8 @@ bool instance_table_secret_wanted(struct instance_table *t, struct id128 instanc
                                   char path[SNAPSHOT_TEXT_BYTES]);
 /* Starts a restored instance that waits for the next start of the revision (standbys.h). It is in
  * no list, and its end is not reported. */
-NODISCARD struct status instance_table_start_standby(struct instance_table *t,
-                                                     const struct start *s,
-                                                     const struct cell_restore *files,
-                                                     struct errmsg *msg);
+struct status instance_table_start_standby(struct instance_table *t, const struct start *s,
+                                           const struct cell_restore *files, struct errmsg *msg);
 /* Starts an instance by giving it a standby instance of the revision, instead of
  * instance_table_start. False: there is none. */
 bool instance_table_take_standby(struct instance_table *t, const struct start *s);
@@ -247,19 +240,19 @@ int instance_table_cell_pid(const struct instance_table *t, struct id128 instanc
 /* Returns the host's PID of the instance's process 1; 0 if it is not known. */
 int instance_table_runner_pid(const struct instance_table *t, struct id128 instance);
 void instance_table_stop(struct instance_table *t, struct id128 instance, bool kill);
-NODISCARD struct status instance_table_invoke(struct instance_table *t, const struct invoke *i,
-                                              uint64_t term, struct errmsg *msg);
+struct status instance_table_invoke(struct instance_table *t, const struct invoke *i, uint64_t term,
+                                    struct errmsg *msg);
 void instance_table_cancel(struct instance_table *t, struct id128 instance, struct id128 invocation,
                            uint32_t attempt);
-NODISCARD struct status instance_table_stream(struct instance_table *t, struct id128 instance,
-                                              const struct message *m);
+struct status instance_table_stream(struct instance_table *t, struct id128 instance,
+                                    const struct message *m);
 /* Passes an answer to the instance's runner, if the channel takes it. */
 bool instance_table_answer(struct instance_table *t, struct id128 instance,
                            const struct runner_answer *a);
 
 /* The path of the log of an instance that lives or ended lately. NOT_FOUND. *alive says which. */
-NODISCARD struct status instance_table_log(const struct instance_table *t, struct id128 instance,
-                                           char *path, size_t size, bool *alive);
+struct status instance_table_log(const struct instance_table *t, struct id128 instance, char *path,
+                                 size_t size, bool *alive);
 /* Calls fn for each running instance, and for those that have ended since the last call with that
  * *ends; with `all`, for every log that is kept. */
 void instance_table_logs(const struct instance_table *t, bool all, uint64_t *ends,
@@ -269,14 +262,13 @@ void instance_table_logs(const struct instance_table *t, bool all, uint64_t *end
 /* The function of that log; empty: not known. */
 struct name instance_table_log_function(const struct instance_table *t, struct id128 instance);
 /* Makes a log readable that was opened at that path. Errors of log_keys_unlock. */
-NODISCARD struct status instance_table_unlock(const struct instance_table *t, struct logring *log,
-                                              struct errmsg *msg);
+struct status instance_table_unlock(const struct instance_table *t, struct logring *log,
+                                    struct errmsg *msg);
 /* Call it when the code and image stores have moved: instances keep what they use of the old
  * directories, and standbys end. */
 void instance_table_leave_behind(struct instance_table *t);
 /* Appends the digests of the revisions and images that instances may use there. NOMEM. */
-NODISCARD struct status instance_table_left_behind(const struct instance_table *t,
-                                                   struct buffer *digests);
+struct status instance_table_left_behind(const struct instance_table *t, struct buffer *digests);
 /* Takes what encrypts the keys of logs, as the leader sends it. */
 void instance_table_secrets(struct instance_table *t, const struct agent_secrets *m);
 /* Hands a running instance its secrets anew. Where that fails no answer comes, and the leader asks
@@ -314,8 +306,7 @@ bool instance_table_has(const struct instance_table *t, struct id128 instance);
 
 /* Kills the cells of a data folder whose agent has ended, waits for their end, and removes their
  * networks. *count: how many. IO; TIMEOUT when a cell does not end. */
-NODISCARD struct status instance_table_kill_all(const char *data, size_t *count,
-                                                struct errmsg *msg);
+struct status instance_table_kill_all(const char *data, size_t *count, struct errmsg *msg);
 /* Stores that the hold times out after left_ms. */
 void instance_table_renew(struct instance_table *t, const struct attempt_report *hold,
                           uint32_t left_ms);

@@ -22,8 +22,8 @@ struct instance_usages {
 
 /* Finds the control groups. Cells have none when all of those walls are not needed. Errors of
  * cgroup_mounts_find. */
-NODISCARD struct status instance_usages_init(struct instance_usages *u, wall_set walls_not_needed,
-                                             struct errmsg *msg);
+struct status instance_usages_init(struct instance_usages *u, wall_set walls_not_needed,
+                                   struct errmsg *msg);
 /* Reads the next cells into `list` and `count`. */
 void instance_usages_read(struct instance_usages *u, struct instance_table *instances);
 

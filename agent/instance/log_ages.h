@@ -41,7 +41,6 @@ size_t log_ages_count_plain(const char *data);
 /* Calls log_keys_rewrap for every log there, on the thread that owns the keys. */
 void log_ages_rewrap(const char *data, struct log_keys *keys);
 /* Writes a marker as the log of an instance that has just ended. */
-NODISCARD struct status log_ages_mark(const struct log_ages *a, const char *marker,
-                                      struct errmsg *msg);
+struct status log_ages_mark(const struct log_ages *a, const char *marker, struct errmsg *msg);
 
 #endif

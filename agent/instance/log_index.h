@@ -35,9 +35,9 @@ struct log_index_env {
 };
 
 /* instances is borrowed, and env is copied. NOMEM. */
-NODISCARD struct status log_index_open(struct log_index **out, uv_loop_t *loop,
-                                       const struct instance_table *instances,
-                                       const struct log_index_env *env);
+struct status log_index_open(struct log_index **out, uv_loop_t *loop,
+                             const struct instance_table *instances,
+                             const struct log_index_env *env);
 /* Frees the index once the loop has closed its timer. NULL is fine. */
 void log_index_close(struct log_index *x);
 /* Handles a logs message. */

@@ -17,15 +17,14 @@ struct log_keys;
 
 /* data: the agent's folder. A secret of the node's own that is there already is read. NOMEM; DENIED
  * when others may read that file, CORRUPT, IO. */
-NODISCARD struct status log_keys_open(struct log_keys **out, const char *data, struct errmsg *msg);
+struct status log_keys_open(struct log_keys **out, const char *data, struct errmsg *msg);
 /* Wipes and frees; NULL is fine. */
 void log_keys_close(struct log_keys *k);
 
 /* Takes the secrets as the leader sends them, the newest first, in place of those it sent before;
  * without one the node makes its own. m is borrowed and unchanged. On a failure those of before
  * stay. NOMEM, INVALID; errors of the file as above. */
-NODISCARD struct status log_keys_take(struct log_keys *k, const struct agent_secrets *m,
-                                      struct errmsg *msg);
+struct status log_keys_take(struct log_keys *k, const struct agent_secrets *m, struct errmsg *msg);
 
 /* Whether the last leader said that the cluster has a key. */
 bool log_keys_of_cluster(const struct log_keys *k);
@@ -35,16 +34,14 @@ bool log_keys_of_cluster(const struct log_keys *k);
 bool log_keys_are_aging(const struct log_keys *k);
 /* Encrypts the log's key with the newest secret, if its secret is in the older half. The ring is
  * open for reading, by that path. CORRUPT, NOMEM, IO. */
-NODISCARD struct status log_keys_rewrap(struct log_keys *k, struct logring *ring, const char *path,
-                                        struct errmsg *msg);
+struct status log_keys_rewrap(struct log_keys *k, struct logring *ring, const char *path,
+                              struct errmsg *msg);
 
 /* Makes the seal of a new log. UNAVAILABLE while the node has no secret; NOMEM, IO. The owner wipes
  * it. */
-NODISCARD struct status log_keys_make(struct log_keys *k, struct logring_seal *out,
-                                      struct errmsg *msg);
+struct status log_keys_make(struct log_keys *k, struct logring_seal *out, struct errmsg *msg);
 /* Makes a ring readable; one that is not sealed is readable already. UNAVAILABLE while the node has
  * no secret, NOT_FOUND when it has others than the log's, CORRUPT, NOMEM. */
-NODISCARD struct status log_keys_unlock(struct log_keys *k, struct logring *ring,
-                                        struct errmsg *msg);
+struct status log_keys_unlock(struct log_keys *k, struct logring *ring, struct errmsg *msg);
 
 #endif

@@ -27,8 +27,7 @@ bool log_select_extent(struct log_select *s, const struct logring *ring, const c
  * attempt. After overwritten bytes the data begins at a line. A search may return no data, and the
  * offset behind lines that do not match. *out borrows from s until the next call. Errors of
  * logring_read. */
-NODISCARD struct status log_select_read(struct log_select *s, const struct logring *ring,
-                                        const char *path, const struct logs *request,
-                                        struct log_data *out);
+struct status log_select_read(struct log_select *s, const struct logring *ring, const char *path,
+                              const struct logs *request, struct log_data *out);
 
 #endif

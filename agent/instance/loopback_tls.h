@@ -18,8 +18,7 @@ struct loopback_tls {
 };
 
 /* INVALID, NOMEM. */
-NODISCARD struct status loopback_tls_open(struct loopback_tls *out, const char *hosts,
-                                          struct errmsg *msg);
+struct status loopback_tls_open(struct loopback_tls *out, const char *hosts, struct errmsg *msg);
 void loopback_tls_close(struct loopback_tls *t);
 
 #endif

@@ -32,7 +32,7 @@ struct packet {
 
 /* Opens or makes the file at path. A disk that takes no file is logged, and stops nothing.
  * NOMEM. */
-NODISCARD struct status packet_batch_open(struct packet_batch *b, const char *path);
+struct status packet_batch_open(struct packet_batch *b, const char *path);
 /* Safe on zeroed memory and twice; the file stays. */
 void packet_batch_close(struct packet_batch *b);
 

@@ -13,6 +13,6 @@
 
 /* TIMEOUT: the pipe is locked, and a thread stays behind until it is not; do not measure that pipe
  * again. LIMIT: the caller has waited too much lately. NOMEM. */
-NODISCARD struct status pipe_probe_measure(int pipe_fd, uint64_t *bytes);
+struct status pipe_probe_measure(int pipe_fd, uint64_t *bytes);
 
 #endif

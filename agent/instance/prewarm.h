@@ -70,8 +70,8 @@ struct prewarm_counts {
 };
 
 /* Also removes the cgroups of pre-warmed cells that a former agent left. NOMEM. */
-NODISCARD struct status prewarm_open(struct prewarm **out, const struct prewarm_config *config,
-                                     struct errmsg *msg);
+struct status prewarm_open(struct prewarm **out, const struct prewarm_config *config,
+                           struct errmsg *msg);
 /* Takes a pre-warmed cell of this kind. The caller owns it: begin it, or call prewarmed_cell_end.
  * False when there is none. */
 bool prewarm_take(struct prewarm *p, const struct prewarm_kind *kind, struct prewarmed_cell *out);

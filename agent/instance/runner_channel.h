@@ -52,10 +52,9 @@ struct runner_channel {
 };
 
 /* Takes fd on success. *c must stay in place until closed. IO. */
-NODISCARD struct status runner_channel_open(struct runner_channel *c, uv_loop_t *loop, int fd,
-                                            struct id128 instance, struct packet_batch *batch,
-                                            const struct runner_channel_events *events,
-                                            struct errmsg *msg);
+struct status runner_channel_open(struct runner_channel *c, uv_loop_t *loop, int fd,
+                                  struct id128 instance, struct packet_batch *batch,
+                                  const struct runner_channel_events *events, struct errmsg *msg);
 /* Closes the channel. `closed` is called from the loop, once, with the events' data; no event
  * follows this call. Never call it for a channel that was not opened (all zeros, or
  * runner_channel_open failed). */
@@ -63,13 +62,13 @@ void runner_channel_close(struct runner_channel *c, void (*closed)(void *data));
 
 /* Sends, or queues a copy; *queued says which. LIMIT when the queue is full or the data is over
  * RUNNER_FRAME_BYTES_MAX, UNAVAILABLE when the runner is gone, NOMEM. */
-NODISCARD struct status runner_channel_send(struct runner_channel *c,
-                                            const struct runner_frame *frame, bool *queued);
+struct status runner_channel_send(struct runner_channel *c, const struct runner_frame *frame,
+                                  bool *queued);
 /* The same for an INVOKE to a runner that takes bundles. The first of a turn is sent at once, and
  * so tells of a runner that is gone. Small ones behind it are queued, and leave together before
  * the loop polls again, before any other frame, and before the channel closes. */
-NODISCARD struct status runner_channel_gather(struct runner_channel *c,
-                                              const struct runner_frame *frame, bool *queued);
+struct status runner_channel_gather(struct runner_channel *c, const struct runner_frame *frame,
+                                    bool *queued);
 
 /* Receives the packets that have arrived, without waiting for the loop. */
 void runner_channel_drain(struct runner_channel *c);

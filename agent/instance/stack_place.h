@@ -11,8 +11,8 @@
 /* Completes a place whose root is the top image, and which has its volumes. A step's mounts take
  * over its first cache volume and its resolver file. The new parts lie in the arena. INVALID,
  * LIMIT, NOMEM. */
-NODISCARD struct status stack_place_fill(const struct image_store *images, const struct start *s,
-                                         struct arena *arena, struct instance_place *place,
-                                         struct errmsg *msg);
+struct status stack_place_fill(const struct image_store *images, const struct start *s,
+                               struct arena *arena, struct instance_place *place,
+                               struct errmsg *msg);
 
 #endif

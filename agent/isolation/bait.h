@@ -43,7 +43,7 @@ struct bait {
 /* Lays the bait. data: the agent's data folder. Bait that cannot be laid is left out: its check
  * does not apply then. IO when there are no random numbers; nothing is laid then. b must stay in
  * place until bait_take: it is bait itself. */
-NODISCARD struct status bait_lay(struct bait *b, const char *data, struct errmsg *msg);
+struct status bait_lay(struct bait *b, const char *data, struct errmsg *msg);
 /* Removes all bait of a bait_lay. */
 void bait_take(struct bait *b);
 /* Removes the bait that a killed agent of that data folder left. */
@@ -51,7 +51,7 @@ void bait_sweep(const char *data);
 
 /* Appends the targets for the probe, as agent/probe/probe.h says; other_pid 0: not known.
  * NOMEM. */
-NODISCARD struct status bait_targets(const struct bait *b, int other_pid, struct buffer *out);
+struct status bait_targets(const struct bait *b, int other_pid, struct buffer *out);
 /* Writes the environment text for the other cell. */
 void bait_of_other(const struct bait *b, char out[4 * BAIT_TEXT_BYTES]);
 

@@ -13,7 +13,7 @@
 #include <stdbool.h>
 
 /* Creates the image, or replaces it, and writes its path. IO. */
-NODISCARD struct status bait_image_make(const char *data, char path[PATH_MAX], struct errmsg *msg);
+struct status bait_image_make(const char *data, char path[PATH_MAX], struct errmsg *msg);
 /* Returns whether the image's file is missing, or has another size, mode or owner. */
 bool bait_image_is_changed(const char *path);
 /* Removes the image if it exists. */

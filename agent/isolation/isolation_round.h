@@ -56,11 +56,10 @@ struct isolation_round_env {
 
 /* Texts and instances are borrowed for the module's life. probe: the program's path. data: the
  * agent's data folder; what a killed agent left there is swept. NOMEM. */
-NODISCARD struct status isolation_round_open(struct isolation_round **out, uv_loop_t *loop,
-                                             struct instance_table *instances, const char *probe,
-                                             const char *data,
-                                             const struct isolation_round_env *env,
-                                             struct errmsg *msg);
+struct status isolation_round_open(struct isolation_round **out, uv_loop_t *loop,
+                                   struct instance_table *instances, const char *probe,
+                                   const char *data, const struct isolation_round_env *env,
+                                   struct errmsg *msg);
 /* Ends a running round without a report. `closed` is called from the loop, once the module is
  * freed. Call it before the instances' close. */
 void isolation_round_close(struct isolation_round *t, void (*closed)(void *data), void *data);

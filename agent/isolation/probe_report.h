@@ -22,8 +22,7 @@ struct probe_report {
 /* Decodes a probe's answer. INVALID for text that is no line of a probe, and for a check that is
  * told twice; LIMIT for too many lines or too long ones; *out has no results then. Bytes of details
  * that are not printable become '?'. */
-NODISCARD struct status probe_report_decode(struct bytes text, struct probe_report *out,
-                                            struct errmsg *msg);
+struct status probe_report_decode(struct bytes text, struct probe_report *out, struct errmsg *msg);
 /* Marks each result that tells the nonce as breached, whatever its verdict: the probe has read the
  * bait. */
 void probe_report_prove(struct probe_report *r, const char *nonce);

@@ -12,7 +12,7 @@
 
 /* Logs each wall that is missing or not needed. UNSUPPORTED, with the missing walls and the line to
  * write where they may be named as not needed. */
-NODISCARD struct status cell_walls_check(const struct agent_config *config, struct errmsg *msg);
+struct status cell_walls_check(const struct agent_config *config, struct errmsg *msg);
 
 /* Prints the table: each wall, "up", "missing", "not_needed" or "untried", and why; then the line
  * to write, if one helps. config NULL: the defaults of a node without a name. False when a wall is
@@ -26,7 +26,7 @@ struct user_files {
 };
 extern const struct user_files host_user_files;
 /* key: where the section `cells` of the configuration sets these IDs. */
-NODISCARD struct status cell_users_check(const char *key, uint32_t first, uint32_t count,
-                                         const struct user_files *files, struct errmsg *msg);
+struct status cell_users_check(const char *key, uint32_t first, uint32_t count,
+                               const struct user_files *files, struct errmsg *msg);
 
 #endif

@@ -12,6 +12,6 @@
 
 /* Returns a detached read-only mount, which the caller closes. Needs root. INVALID: the file is not
  * sealed. CORRUPT, IO, NOMEM. */
-NODISCARD struct status layer_mount(int memory_fd, int *tree, struct errmsg *msg);
+struct status layer_mount(int memory_fd, int *tree, struct errmsg *msg);
 
 #endif

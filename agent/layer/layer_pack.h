@@ -39,6 +39,6 @@ struct layer_packing {
 
 /* LIMIT: over bytes_max. UNSUPPORTED: too many files or levels. CANCELED, IO, NOMEM. After a
  * failure, the caller discards the image. */
-NODISCARD struct status layer_pack(const struct layer_packing *how, struct errmsg *msg);
+struct status layer_pack(const struct layer_packing *how, struct errmsg *msg);
 
 #endif

@@ -34,9 +34,10 @@ struct layer_views {
 
 /* Both leave a view without descriptors if there is no such directory. The caller closes `out`,
  * also after a failure. */
-NODISCARD bool layer_view_child(struct layer_views *all, const struct layer_view *parent,
-                                const char *name, struct layer_view *out);
-NODISCARD bool layer_view_path(struct layer_views *all, const char *path, struct layer_view *out);
+[[nodiscard]] bool layer_view_child(struct layer_views *all, const struct layer_view *parent,
+                                    const char *name, struct layer_view *out);
+[[nodiscard]] bool layer_view_path(struct layer_views *all, const char *path,
+                                   struct layer_view *out);
 void layer_view_close(struct layer_view *v);
 #define AUTO_VIEW __attribute__((cleanup(layer_view_close)))
 

@@ -21,15 +21,14 @@ struct gateway_links_events {
 };
 
 /* The uplink is borrowed, for its revocations. boot: as in the agent's registration. */
-NODISCARD struct status gateway_links_open(struct gateway_links **out, uv_loop_t *loop,
-                                           const struct tls_identity *own,
-                                           const struct uplink *uplink, uint64_t boot,
-                                           const struct gateway_links_events *events,
-                                           struct errmsg *msg);
+struct status gateway_links_open(struct gateway_links **out, uv_loop_t *loop,
+                                 const struct tls_identity *own, const struct uplink *uplink,
+                                 uint64_t boot, const struct gateway_links_events *events,
+                                 struct errmsg *msg);
 /* No event follows. `closed` is called from the loop, once the module is freed. */
 void gateway_links_close(struct gateway_links *g, void (*closed)(void *data), void *data);
-NODISCARD struct status gateway_links_renew(struct gateway_links *g, const struct tls_identity *own,
-                                            struct errmsg *msg);
+struct status gateway_links_renew(struct gateway_links *g, const struct tls_identity *own,
+                                  struct errmsg *msg);
 
 /* Takes the leader's list. A gateway is dropped once many lists in a row have not wanted it. */
 void gateway_links_learn(struct gateway_links *g, const struct gateway_list *list);

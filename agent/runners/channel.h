@@ -42,7 +42,7 @@ enum channel_event {
 
 /* Makes fd close-on-exec and gets the memory. INVALID when fd is not a SOCK_SEQPACKET socket,
  * NOMEM. fd stays the caller's. */
-NODISCARD struct status channel_open(struct channel *c, int fd, struct errmsg *msg);
+struct status channel_open(struct channel *c, int fd, struct errmsg *msg);
 /* Frees what is inside; fd stays open. Safe on zeroed memory and twice. */
 void channel_close(struct channel *c);
 
@@ -68,7 +68,7 @@ bool channel_early_answer(struct channel *c, struct runner_frame *out);
 
 /* Sends a frame, waiting for room. LIMIT for data over RUNNER_FRAME_BYTES_MAX; UNAVAILABLE when the
  * other end is gone. */
-NODISCARD struct status channel_send(struct channel *c, const struct runner_frame *frame);
+struct status channel_send(struct channel *c, const struct runner_frame *frame);
 
 enum { RUNNER_RESTORED_BYTES_MAX = 10 };
 /* Writes the data of a successful answer to that RESTORED. */

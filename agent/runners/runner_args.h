@@ -56,8 +56,8 @@ struct runner_recipe {
  * superfluous handler or command, a handler that is not FILE.py:FUNCTION (python), or a path that
  * is absolute or leaves the code by "..". LIMIT for too many or too long words. NOMEM. *out is
  * written only on success; runner_args_close frees it. */
-NODISCARD struct status runner_args_make(const struct runner_recipe *recipe,
-                                         struct runner_args *out, struct errmsg *msg);
+struct status runner_args_make(const struct runner_recipe *recipe, struct runner_args *out,
+                               struct errmsg *msg);
 /* Frees the vector. Safe on zeroed memory and twice. */
 void runner_args_close(struct runner_args *args);
 

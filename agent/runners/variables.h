@@ -9,9 +9,9 @@
 #include "common/status.h"
 
 /* Sets them, unless that is done or the function has none. IO, NOMEM. */
-NODISCARD struct status variables_load(struct errmsg *msg);
+struct status variables_load(struct errmsg *msg);
 /* The same at a runner's start. It does nothing in an instance that is to be snapshotted. */
-NODISCARD struct status variables_load_at_start(struct errmsg *msg);
+struct status variables_load_at_start(struct errmsg *msg);
 /* Makes the environment name the restored instance, its node and its GPUs. restored: the data of
  * the agent's frame RESTORED. */
 void variables_rename(struct bytes restored);

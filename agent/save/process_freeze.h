@@ -11,6 +11,6 @@
 
 /* Calls fn on a new thread while the descendants of the process are frozen. A thread that cannot be
  * traced keeps running, so fn must be safe against changes. NOMEM: there is no thread. */
-NODISCARD struct status process_freeze_during(pid_t parent, void (*fn)(void *data), void *data);
+struct status process_freeze_during(pid_t parent, void (*fn)(void *data), void *data);
 
 #endif

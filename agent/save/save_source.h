@@ -25,9 +25,8 @@ const char *save_source_function(const struct instance_table *t, struct id128 in
 bool save_source_has_started(const struct instance_table *t, struct id128 instance);
 /* For an instance that has started. UNSUPPORTED says why it has nothing to save. INVALID,
  * NOT_FOUND, IO. The caller closes `out`, also after a failure. */
-NODISCARD struct status save_source_open(const struct instance_table *t,
-                                         const struct save_order *order, struct save_source *out,
-                                         struct errmsg *msg);
+struct status save_source_open(const struct instance_table *t, const struct save_order *order,
+                               struct save_source *out, struct errmsg *msg);
 void save_source_close(struct save_source *s);
 
 #endif

@@ -24,7 +24,7 @@ struct saver_config {
 };
 
 /* NOMEM. */
-NODISCARD struct status saver_open(struct saver **out, const struct saver_config *config);
+struct status saver_open(struct saver **out, const struct saver_config *config);
 /* Cancels all saves. The image store must stay open until `closed`, which comes from the loop. */
 void saver_close(struct saver *s, void (*closed)(void *data), void *data);
 

@@ -71,8 +71,8 @@ struct snapshots_config {
 /* Opens the module, and looks at the node for the first time, which blocks unless look_later says
  * otherwise. Snapshots are only in memory until snapshots_secrets. NOMEM, IO; LIMIT: too many files
  * to look at. */
-NODISCARD struct status snapshots_open(struct snapshots **out,
-                                       const struct snapshots_config *config, struct errmsg *msg);
+struct status snapshots_open(struct snapshots **out, const struct snapshots_config *config,
+                             struct errmsg *msg);
 /* Calls no more callbacks. The memory is freed once the work on the thread pool has ended: run the
  * loop until it is empty. NULL is fine. */
 void snapshots_close(struct snapshots *t);
@@ -183,8 +183,7 @@ void snapshots_check_restart(struct snapshots *t, const struct start *s);
 bool snapshots_wanted(const struct snapshots *t, const struct digest *revision);
 /* Notes that a snapshot is being made. An offered one stays in use meanwhile. how: an addition for
  * people, or "". NOMEM. */
-NODISCARD struct status snapshots_making(struct snapshots *t, const struct start *s,
-                                         const char *how);
+struct status snapshots_making(struct snapshots *t, const struct start *s, const char *how);
 /* Notes that the making has failed. refused: the process holds something that cannot be carried,
  * and the next try would fail in the same way; otherwise there is another try after a while. */
 void snapshots_not_made(struct snapshots *t, const struct digest *revision, bool refused,
@@ -195,8 +194,8 @@ void snapshots_trial_failed(struct snapshots *t, const struct digest *revision, 
 /* Takes a snapshot that was made and tried: offers it at once, and writes it to the disk in the
  * background. gpus: the devices for its key (agent/gpu/parked.h), or "". NOMEM, IO; LIMIT when it
  * takes more than limits.snapshot_memory. */
-NODISCARD struct status snapshots_put(struct snapshots *t, const struct start *s, const char *gpus,
-                                      struct cell_restore *files, struct errmsg *msg);
+struct status snapshots_put(struct snapshots *t, const struct start *s, const char *gpus,
+                            struct cell_restore *files, struct errmsg *msg);
 
 /* ---- Getting them from other nodes ---- */
 
@@ -205,8 +204,8 @@ NODISCARD struct status snapshots_put(struct snapshots *t, const struct start *s
 struct snapshot_store *snapshots_store(const struct snapshots *t);
 /* Computes the name under which every node has a snapshot that fits this start here. INVALID,
  * NOMEM. */
-NODISCARD struct status snapshots_name(const struct snapshots *t, const struct start *s,
-                                       struct digest *name, struct errmsg *msg);
+struct status snapshots_name(const struct snapshots *t, const struct start *s, struct digest *name,
+                             struct errmsg *msg);
 /* Whether a snapshot of another node is welcome. It is not where one has failed: the other may be
  * the same. Nor under the node's own secret, which opens no other node's snapshots. */
 bool snapshots_missing(const struct snapshots *t, const struct digest *revision);

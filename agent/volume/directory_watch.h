@@ -21,9 +21,8 @@ enum { DIRECTORY_CHECK_MS = 5000, DIRECTORY_ANSWER_MS = 5000 };
 struct directory_watch;
 
 /* config and program, which is skep-cell, are borrowed for the watch's life. NOMEM. */
-NODISCARD struct status directory_watch_open(struct directory_watch **out, uv_loop_t *loop,
-                                             const struct agent_config *config,
-                                             const char *program);
+struct status directory_watch_open(struct directory_watch **out, uv_loop_t *loop,
+                                   const struct agent_config *config, const char *program);
 /* Does not wait for processes that hang. `closed` may come from inside this call. */
 void directory_watch_close(struct directory_watch *w, void (*closed)(void *data), void *data);
 
@@ -44,8 +43,7 @@ struct directory_report *directory_watch_reports(struct directory_watch *w, size
  * it has not answered yet. */
 uint64_t directory_watch_mount(const struct directory_watch *w, const char *name);
 /* Whether a function of that namespace can mount it now. UNAVAILABLE with the reason. */
-NODISCARD struct status directory_watch_admit(const struct directory_watch *w,
-                                              const struct volume_use *use, const char *space,
-                                              struct errmsg *msg);
+struct status directory_watch_admit(const struct directory_watch *w, const struct volume_use *use,
+                                    const char *space, struct errmsg *msg);
 
 #endif

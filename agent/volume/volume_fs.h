@@ -38,7 +38,7 @@ struct volume_fs {
 /* Whether volumes are filesystems here. */
 bool volume_fs_is_sized(void);
 /* Whether the machine has what that takes. UNSUPPORTED with the reason. */
-NODISCARD struct status volume_fs_able(struct errmsg *msg);
+struct status volume_fs_able(struct errmsg *msg);
 /* Whether the files of volumes in that directory take their space at once. In memory they do
  * not. */
 bool volume_fs_reserves(const char *directory);
@@ -47,17 +47,17 @@ bool volume_fs_reserves(const char *directory);
 bool volume_fs_can_grow(void);
 
 /* Makes and mounts it. After a failure, volume_fs_remove cleans up. LIMIT: the disk is full. */
-NODISCARD struct status volume_fs_make(const struct volume_fs *fs, struct errmsg *msg);
+struct status volume_fs_make(const struct volume_fs *fs, struct errmsg *msg);
 /* Mounts it again where it is not mounted, as after a reboot. */
-NODISCARD struct status volume_fs_mount(const struct volume_fs *fs, struct errmsg *msg);
+struct status volume_fs_mount(const struct volume_fs *fs, struct errmsg *msg);
 /* Grows it to fs->bytes while it is mounted. */
-NODISCARD struct status volume_fs_grow(const struct volume_fs *fs, struct errmsg *msg);
+struct status volume_fs_grow(const struct volume_fs *fs, struct errmsg *msg);
 /* The space that its file takes on the disk. */
 uint64_t volume_fs_allocated(const struct volume_fs *fs);
 /* Keeps a mounted, sparse filesystem from taking the disk's last free_bytes. Repeat it while the
  * filesystem is in use. */
 void volume_fs_limit(const struct volume_fs *fs, uint64_t free_bytes);
-NODISCARD struct status volume_fs_unmount(const struct volume_fs *fs, struct errmsg *msg);
-NODISCARD struct status volume_fs_remove(const struct volume_fs *fs, struct errmsg *msg);
+struct status volume_fs_unmount(const struct volume_fs *fs, struct errmsg *msg);
+struct status volume_fs_remove(const struct volume_fs *fs, struct errmsg *msg);
 
 #endif

@@ -86,6 +86,6 @@ void volume_record_write(const struct volume_store *t, const struct volume *v);
 void volume_record_touch(const struct volume_store *t, const struct volume *v);
 void volume_record_remove(const struct volume_store *t, const struct volume *v);
 /* Adds the volumes that are on the disk to t->all. NOMEM. */
-NODISCARD struct status volumes_find(struct volume_store *t);
+struct status volumes_find(struct volume_store *t);
 
 #endif

@@ -160,7 +160,7 @@ static void prepared(struct volume_store *t, struct volume *v)
         }
     } else {
         const char *kind = volume_is_named(v) ? "cache " : "scratch disk";
-        (void)status_prefix(&w->msg, w->status, "%s%s", kind, v->name.text);
+        status_ignore(status_prefix(&w->msg, w->status, "%s%s", kind, v->name.text));
         LOG_WARN("cannot prepare a volume", LOG_STR("why", w->msg.text));
         v->failed = w->broken;
         v->mounted = !w->broken;
@@ -598,10 +598,10 @@ static void capacity_find(struct volume_store *t)
         t->capacity_bytes = bytes >> 21 << 20;
     }
     if (t->capacity_bytes == 0) {
-        (void)status_fail(&t->why, STATUS_UNSUPPORTED, "capacity.disk is 0");
+        status_ignore(status_fail(&t->why, STATUS_UNSUPPORTED, "capacity.disk is 0"));
     } else if (!volume_fs_is_sized()) {
-        (void)status_fail(&t->why, STATUS_UNSUPPORTED,
-                          "the agent is not root, so a size limits only single files");
+        status_ignore(status_fail(&t->why, STATUS_UNSUPPORTED,
+                                  "the agent is not root, so a size limits only single files"));
     } else if (!status_is_ok(volume_fs_able(&t->why))) {
         t->capacity_bytes = 0;
         LOG_WARN("functions with caches or scratch disks cannot run on this node",

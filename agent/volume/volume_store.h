@@ -52,12 +52,12 @@ struct volume_wait {
 };
 
 /* Nothing on the disk is read before volume_store_load. NOMEM. */
-NODISCARD struct status volume_store_open(struct volume_store **out,
-                                          const struct volume_store_config *config);
+struct status volume_store_open(struct volume_store **out,
+                                const struct volume_store_config *config);
 /* Finds what a former agent left; the vault is initialized by now. NOMEM. */
-NODISCARD struct status volume_store_load(struct volume_store *t);
+struct status volume_store_load(struct volume_store *t);
 /* Holds the volumes of an adopted instance. NOT_FOUND: one is not mounted; then none is held. */
-NODISCARD struct status volume_store_hold(struct volume_store *t, const struct volume_ids *ids);
+struct status volume_store_hold(struct volume_store *t, const struct volume_ids *ids);
 /* Ends the adoption: what is left without a name or a user is removed. */
 void volume_store_settle(struct volume_store *t);
 /* Starts no more work. `closed` comes from the loop or from inside this call; the store then still
@@ -68,8 +68,8 @@ void volume_store_free(struct volume_store *t);
 /* Holds the start's caches and a new scratch disk, and checks its directories. counted: the leader
  * has placed it. LIMIT: the disk is too full; UNAVAILABLE: a directory cannot be used; UNSUPPORTED,
  * INVALID, NOMEM. Nothing is held then. */
-NODISCARD struct status volume_store_get(struct volume_store *t, const struct start *s,
-                                         bool counted, struct volume_ids *out, struct errmsg *msg);
+struct status volume_store_get(struct volume_store *t, const struct start *s, bool counted,
+                               struct volume_ids *out, struct errmsg *msg);
 /* Call it right after volume_store_get. False: all are ready, and `done` is not called. */
 bool volume_store_await(struct volume_store *t, struct volume_wait *wait);
 void volume_store_forget(struct volume_store *t, struct volume_wait *wait);
@@ -89,7 +89,7 @@ bool volume_store_share(struct volume_store *t, const char *root, uint64_t bound
 uint64_t volume_store_directory_mount(const struct volume_store *t, const char *name);
 
 /* Forgets the cache; its files go with their last user. NOT_FOUND. */
-NODISCARD struct status volume_store_delete(struct volume_store *t, const struct cache_delete *m);
+struct status volume_store_delete(struct volume_store *t, const struct cache_delete *m);
 
 /* A mounted volume, for a check on another thread. */
 struct volume_mount {
@@ -97,7 +97,7 @@ struct volume_mount {
     char path[VOLUME_PATH_BYTES];
 };
 /* Appends a struct volume_mount for each volume in use that is not known to be damaged. NOMEM. */
-NODISCARD struct status volume_store_mounts(const struct volume_store *t, struct buffer *out);
+struct status volume_store_mounts(const struct volume_store *t, struct buffer *out);
 /* Gives up a volume whose check has failed, unless it has been removed or repaired since. */
 void volume_store_damaged(struct volume_store *t, struct id128 id);
 /* Whether no volume is being made, mounted or removed. */
@@ -114,6 +114,6 @@ struct volume_inventory *volume_store_inventory(struct volume_store *t, bool *ne
 
 /* Unmounts the volumes of a data directory whose agent and instances have ended, and removes all
  * but the caches that can be mounted again. Follows vault_discard. */
-NODISCARD struct status volumes_discard(const char *data, struct errmsg *msg);
+struct status volumes_discard(const char *data, struct errmsg *msg);
 
 #endif

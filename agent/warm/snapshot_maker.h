@@ -47,8 +47,8 @@ struct snapshot_maker_config {
 };
 
 /* Opens the module. NOMEM. */
-NODISCARD struct status snapshot_maker_open(struct snapshot_maker **out,
-                                            const struct snapshot_maker_config *config);
+struct status snapshot_maker_open(struct snapshot_maker **out,
+                                  const struct snapshot_maker_config *config);
 /* Gives up the snapshot in the making. `closed` is called from the loop, once the module is freed.
  * Call it before the instances' close. */
 void snapshot_maker_close(struct snapshot_maker *m, void (*closed)(void *data), void *data);

@@ -40,7 +40,7 @@ struct standbys_config {
 };
 
 /* Opens the module. NOMEM. */
-NODISCARD struct status standbys_open(struct standbys **out, const struct standbys_config *config);
+struct status standbys_open(struct standbys **out, const struct standbys_config *config);
 /* Ends all standby instances. `closed` is called from the loop, once the module is freed. Call it
  * before the instances' close. */
 void standbys_close(struct standbys *t, void (*closed)(void *data), void *data);

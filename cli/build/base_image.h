@@ -10,7 +10,7 @@
 
 /* Finds or makes the image of a name that starts with "skep:". --rebuild makes it again. With
  * --plan, an image that would be made has a zero digest. INVALID for an unknown name. */
-NODISCARD struct status base_image_get(struct step_planning *p, const char *name,
-                                       const struct image_spec **out);
+struct status base_image_get(struct step_planning *p, const char *name,
+                             const struct image_spec **out);
 
 #endif

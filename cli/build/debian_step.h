@@ -16,6 +16,6 @@ enum debian_way {
 /* For a function that has packages.debian, but neither an image nor steps. */
 enum debian_way debian_step_choose(struct step_writer *w);
 /* Replaces *image by the image with the packages, and writes the lock file. */
-NODISCARD struct status debian_step_build(struct step_writer *w, const struct image_spec **image);
+struct status debian_step_build(struct step_writer *w, const struct image_spec **image);
 
 #endif

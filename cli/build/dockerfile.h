@@ -8,11 +8,11 @@
 #include "cli/build/steps.h"
 
 /* Plans the function's Dockerfile, with its build.args and build.target. */
-NODISCARD struct status dockerfile_plan(struct step_planning *p, struct step_list *out);
+struct status dockerfile_plan(struct step_planning *p, struct step_list *out);
 /* Adds a stage on top of list->result, and updates list->config. text has instructions without
  * FROM. Messages name `where`, and the line if the text has several. */
-NODISCARD struct status dockerfile_continue(struct step_planning *p, const char *where,
-                                            const char *text, struct step_list *list);
+struct status dockerfile_continue(struct step_planning *p, const char *where, const char *text,
+                                  struct step_list *list);
 /* In a builder that has no context yet: exits, and has the client send what the Dockerfiles of all
  * functions read. Otherwise each function would start the deploy again, after earlier builds. */
 void dockerfile_contexts_request(struct deployment *d);

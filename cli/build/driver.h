@@ -8,15 +8,15 @@
 #include "cli/build/steps.h"
 
 /* Fails with the leader's reason if no node can run steps. Use it before slow preparations. */
-NODISCARD struct status driver_check(struct step_planning *p);
+struct status driver_check(struct step_planning *p);
 /* Takes each layer from the namespace's cache, or builds it. *out can be a later stage's image.
  * With --plan nothing runs, and *out has a zero digest if a step would. */
-NODISCARD struct status driver_build(struct step_planning *p, const struct step_list *list,
-                                     const struct image_spec **out);
+struct status driver_build(struct step_planning *p, const struct step_list *list,
+                           const struct image_spec **out);
 /* Runs one STEP_RUN on the image, for its standard output. That of an offline step is cached.
  * If `code` is NULL, the command must succeed, as any step. */
-NODISCARD struct status driver_ask(struct step_planning *p, const struct image_spec *image,
-                                   const struct step *step, const char **output, int *code);
+struct status driver_ask(struct step_planning *p, const struct image_spec *image,
+                         const struct step *step, const char **output, int *code);
 /* Makes the image the function's. */
 void driver_image_use(struct deployment *d, const struct image_spec *image);
 

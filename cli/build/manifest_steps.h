@@ -24,12 +24,12 @@ struct step step_writer_apt(struct step_writer *w, const char *where, const char
                             const struct words *packages);
 
 /* INVALID, with the line, if a step would copy a file that does not exist. */
-NODISCARD struct status manifest_steps_check(struct step_writer *w);
+struct status manifest_steps_check(struct step_writer *w);
 /* How many of the first steps may change the image's Python, and so run before the package layers
  * are built. */
 size_t manifest_steps_early(const struct function_spec *spec);
 /* Adds the steps from `first` to before `end`. At a step with a lock file, the list so far is
  * built. */
-NODISCARD struct status manifest_steps_add(struct step_writer *w, size_t first, size_t end);
+struct status manifest_steps_add(struct step_writer *w, size_t first, size_t end);
 
 #endif

@@ -16,7 +16,7 @@ struct step_files {
 };
 
 /* The caller sets folder and source. NOT_FOUND, DENIED, CONFLICT, IO. */
-NODISCARD struct status step_files_hash(struct step_files *f, struct arena *a, struct errmsg *msg);
+struct status step_files_hash(struct step_files *f, struct arena *a, struct errmsg *msg);
 /* In a builder, asks the client for those that it has withheld. Returns whether there are any. */
 bool step_files_request(const struct package_list *folder, const struct step_source *source);
 
@@ -30,7 +30,7 @@ struct step_stream {
 
 /* Appends to the stream until at least `size` bytes are pending. CONFLICT for a file that has
  * changed since it was hashed, because the layer would not match its key. */
-NODISCARD struct status step_files_read(const struct step_files *f, struct step_stream *s,
-                                        size_t size, struct errmsg *msg);
+struct status step_files_read(const struct step_files *f, struct step_stream *s, size_t size,
+                              struct errmsg *msg);
 
 #endif

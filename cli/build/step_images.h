@@ -10,8 +10,8 @@
 extern const struct image_spec step_image_planned;
 
 /* Gets a complete image of the function's namespace by name, pin or key. NOT_FOUND. */
-NODISCARD struct status step_image_find(struct step_planning *p, const char *name,
-                                        const struct image_spec **out);
+struct status step_image_find(struct step_planning *p, const char *name,
+                              const struct image_spec **out);
 /* Looks up again the layers that the deploy has not asked for lately. That counts as a use, so the
  * cluster keeps the finished stages and functions during a long step. */
 void step_images_keep(struct deployment *d);

@@ -12,8 +12,8 @@ enum { STEP_LOCK_BYTES_MAX = 32 << 10 };
 /* Gives the text of the step's lock file, without its header. If the file is missing or out of
  * date, runs `resolver` on the image, and writes its output there. With --locked that is FAILED
  * instead, and with --plan the text is empty. */
-NODISCARD struct status step_lock_get(struct step_writer *w, const struct step_spec *spec,
-                                      const struct image_spec *image, const struct step *resolver,
-                                      const char **lock);
+struct status step_lock_get(struct step_writer *w, const struct step_spec *spec,
+                            const struct image_spec *image, const struct step *resolver,
+                            const char **lock);
 
 #endif

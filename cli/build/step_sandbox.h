@@ -20,7 +20,7 @@ struct step_result {
 };
 
 /* FAILED if a step fails without `may_fail`, CANCELED after a signal, and the leader's refusals. */
-NODISCARD struct status step_sandbox_run(struct step_planning *p, struct step_layer *l,
-                                         struct step_result *result);
+struct status step_sandbox_run(struct step_planning *p, struct step_layer *l,
+                               struct step_result *result);
 
 #endif

@@ -105,7 +105,7 @@ struct step_planning {
 /* Finds a base image, and gives its name, digest and configuration. A docker:// reference is pulled
  * and locked. Any other is looked up among the cluster's images first. With --plan, an image that
  * would be pulled has a zero digest and an empty configuration. */
-NODISCARD struct status step_image_resolve(struct step_planning *p, const char *reference,
-                                           const struct image_spec **out);
+struct status step_image_resolve(struct step_planning *p, const char *reference,
+                                 const struct image_spec **out);
 
 #endif

@@ -34,21 +34,20 @@ enum {
 
 /* Reads the context's certificates and begins to connect. The message says what is wrong and the
  * cure. */
-NODISCARD struct status client_open(struct client **out, const struct context *context,
-                                    struct errmsg *msg);
+struct status client_open(struct client **out, const struct context *context, struct errmsg *msg);
 /* The same without a certificate, for skep login. Only the context's schedulers are used. */
-NODISCARD struct status client_open_guest(struct client **out, const char *ca,
-                                          const struct context *context, struct errmsg *msg);
+struct status client_open_guest(struct client **out, const char *ca, const struct context *context,
+                                struct errmsg *msg);
 /* The same for a join token: a connection that may only join. */
 struct pki_token;
-NODISCARD struct status client_open_token(struct client **out, const struct pki_token *token,
-                                          struct errmsg *msg);
+struct status client_open_token(struct client **out, const struct pki_token *token,
+                                struct errmsg *msg);
 /* The same over HTTPS, with an API token. Such a client has no identity and knows no scheduler's
  * address. */
-NODISCARD struct status client_open_gateway(struct client **out, const struct https_target *target,
-                                            struct errmsg *msg);
+struct status client_open_gateway(struct client **out, const struct https_target *target,
+                                  struct errmsg *msg);
 /* The same inside a builder (proto/builders.h), in the name of its owner. */
-NODISCARD struct status client_open_builder(struct client **out, struct errmsg *msg);
+struct status client_open_builder(struct client **out, struct errmsg *msg);
 bool client_has_gateway(const struct client *c);
 /* Why the gateway takes no request. */
 const char *client_obstacle(const struct client *c);
@@ -70,18 +69,16 @@ void client_on_refused(struct client *c, client_explains fn);
  * the arena held. An answer that says NOT_LEADER is followed. The status is of the exchange; what
  * the answer says is in the answer. UNAVAILABLE: nobody could be reached; UNKNOWN: sent, and lost
  * or not answered in time; TIMEOUT: the same of one that only reads. */
-NODISCARD struct status client_ask(struct client *c, const struct message *m, uint32_t timeout_ms,
-                                   struct arena *a, struct message *answer, struct errmsg *msg);
+struct status client_ask(struct client *c, const struct message *m, uint32_t timeout_ms,
+                         struct arena *a, struct message *answer, struct errmsg *msg);
 /* The same, but a refusal in the answer is also a failure, with its code and message. */
-NODISCARD struct status client_request(struct client *c, const struct message *m,
-                                       uint32_t timeout_ms, struct arena *a, struct message *answer,
-                                       struct errmsg *msg);
+struct status client_request(struct client *c, const struct message *m, uint32_t timeout_ms,
+                             struct arena *a, struct message *answer, struct errmsg *msg);
 /* As client_request, but discards the answer. */
-NODISCARD struct status client_tell(struct client *c, const struct message *m, uint32_t timeout_ms,
-                                    struct errmsg *msg);
+struct status client_tell(struct client *c, const struct message *m, uint32_t timeout_ms,
+                          struct errmsg *msg);
 /* Connects to the leader, by a query that needs no permission. */
-NODISCARD struct status client_leader_find(struct client *c, uint32_t timeout_ms,
-                                           struct errmsg *msg);
+struct status client_leader_find(struct client *c, uint32_t timeout_ms, struct errmsg *msg);
 
 struct client_call {
     const struct message *message;
@@ -92,8 +89,8 @@ struct client_call {
 };
 /* As client_ask, for a call that may stream. After an item the call is not sent again. UNKNOWN also
  * when items are missing; IO when fd fails. */
-NODISCARD struct status client_call(struct client *c, const struct client_call *call,
-                                    struct arena *a, struct message *answer, struct errmsg *msg);
+struct status client_call(struct client *c, const struct client_call *call, struct arena *a,
+                          struct message *answer, struct errmsg *msg);
 
 /* How long the answer to the last client_ask took, from when the request was sent (for the last
  * time): without connecting. */
@@ -101,13 +98,13 @@ uint64_t client_answer_us(const struct client *c);
 
 /* Sends m and calls fn for each answer until fn returns false or stop is set by a signal. */
 typedef bool (*client_each)(void *data, const struct message *answer);
-NODISCARD struct status client_follow(struct client *c, const struct message *m, client_each fn,
-                                      void *data, struct errmsg *msg);
+struct status client_follow(struct client *c, const struct message *m, client_each fn, void *data,
+                            struct errmsg *msg);
 /* The same for logs. Each time that the request is sent, it resumes at the cursor, which fn
  * moves. */
-NODISCARD struct status client_follow_logs(struct client *c, const struct logs *request,
-                                           struct log_cursor *cursor, client_each fn, void *data,
-                                           struct errmsg *msg);
+struct status client_follow_logs(struct client *c, const struct logs *request,
+                                 struct log_cursor *cursor, client_each fn, void *data,
+                                 struct errmsg *msg);
 
 /* The address of the scheduler that gave the last answer of client_ask; lives as long as the
  * client. */
@@ -145,8 +142,7 @@ struct client_load {
     /* May change a request that is about to be repeated. May be NULL. */
     void (*again)(void *data, struct message *m);
 };
-NODISCARD struct status client_load_run(struct client *c, const struct client_load *load,
-                                        struct errmsg *msg);
+struct status client_load_run(struct client *c, const struct client_load *load, struct errmsg *msg);
 
 /* What an answer says, whatever its kind: its code, message and leader. */
 struct status client_answer_status(const struct message *answer, const char **message,

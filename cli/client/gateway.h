@@ -33,14 +33,13 @@ struct gateway_events {
 struct gateway;
 
 /* Begins to probe. Errors of https_open. */
-NODISCARD struct status gateway_open(struct gateway **out, uv_loop_t *loop,
-                                     const struct https_target *target,
-                                     const struct gateway_events *events, struct errmsg *msg);
+struct status gateway_open(struct gateway **out, uv_loop_t *loop, const struct https_target *target,
+                           const struct gateway_events *events, struct errmsg *msg);
 /* The memory goes when the loop has run. */
 void gateway_close(struct gateway *g);
 
 /* once: the message must not reach the leader twice. NOMEM. */
-NODISCARD struct status gateway_send(struct gateway *g, const struct message *m, bool once);
+struct status gateway_send(struct gateway *g, const struct message *m, bool once);
 /* Gives up all unanswered requests, which cancels calls, waits and logs. Not from a callback. */
 void gateway_forget(struct gateway *g);
 

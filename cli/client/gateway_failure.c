@@ -32,8 +32,9 @@ static void connection_judge(const struct https_post *p, struct gateway_failure 
         refuse(f, status_fail(&f->why, STATUS_UNSUPPORTED, "%s; check SKEP_URL and SKEP_CA",
                               p->error));
     } else {
-        (void)status_fail(&f->why, f->code, "%s",
-                          p->failure == HTTPS_BROKEN ? p->error : "the response lacks an answer");
+        status_ignore(
+            status_fail(&f->why, f->code, "%s",
+                        p->failure == HTTPS_BROKEN ? p->error : "the response lacks an answer"));
     }
     if (p->sent) {
         f->fate = GATEWAY_LOST;
@@ -62,7 +63,7 @@ static bool problem_judge(const struct https_post *p, struct gateway_failure *f)
                               "removes (%s)",
                               detail));
     } else if (f->reached && (p->status == 408 || p->status == 429 || p->status == 503)) {
-        (void)status_fail(&f->why, f->code, "%s", detail);
+        status_ignore(status_fail(&f->why, f->code, "%s", detail));
     } else if (f->reached) {
         refuse(f, status_fail(&f->why, code, "%s", detail));
     }
@@ -78,8 +79,8 @@ static void proxy_judge(const struct https_post *p, const char *location, struct
     text_quote(location, strcspn(location, "?#"), quoted);
     if (status >= 500 || status == 408 || status == 429) {
         f->fate = status >= 500 ? GATEWAY_LOST : GATEWAY_AGAIN;
-        (void)status_fail(&f->why, f->code, "a proxy answered HTTP %u in place of skep-web",
-                          status);
+        status_ignore(
+            status_fail(&f->why, f->code, "a proxy answered HTTP %u in place of skep-web", status));
     } else if (status == 413) {
         refuse(f, status_fail(&f->why, STATUS_LIMIT,
                               "a proxy refused a request of %zu bytes (HTTP 413); allow 8 MiB "

@@ -57,9 +57,8 @@ struct https_post {
 struct https;
 
 /* The target is copied. type: of all bodies. UNSUPPORTED without libcurl. */
-NODISCARD struct status https_open(struct https **out, uv_loop_t *loop,
-                                   const struct https_target *target, const char *type,
-                                   struct errmsg *msg);
+struct status https_open(struct https **out, uv_loop_t *loop, const struct https_target *target,
+                         const char *type, struct errmsg *msg);
 /* moved comes from the loop when any post may have changed, and may start and close posts. */
 void https_on_moved(struct https *h, void (*moved)(void *data), void *data);
 /* No post may be under way. The memory goes when the loop has run. */
@@ -75,8 +74,8 @@ void *https_route_configure(void *c, const char *url, const char *path,
 /* Replaces `out` with a small file that needs no token, and blocks meanwhile. ca is as in a target;
  * NULL verifies no certificate, so the caller must verify the file. DENIED: the certificate is not
  * trusted. UNSUPPORTED: there is no such file, or no libcurl. INVALID, UNAVAILABLE. */
-NODISCARD struct status https_get(const char *url, const char *path, const char *ca,
-                                  struct buffer *out, struct errmsg *msg);
+struct status https_get(const char *url, const char *path, const char *ca, struct buffer *out,
+                        struct errmsg *msg);
 
 /* path: behind the target's URL. */
 void https_post_start(struct https *h, struct https_post *p, const char *path);

@@ -195,7 +195,7 @@ static void file_save(const struct known_gateways *k)
     char *text = json_dumps(fields, JSON_PRESERVE_ORDER);
     if (text != NULL) {
         directories_make(k->path);
-        (void)file_replace(k->path, 0600, bytes_of(text, strlen(text)), NULL).code;
+        status_ignore(file_replace(k->path, 0600, bytes_of(text, strlen(text)), NULL));
     }
     free(text);
 }

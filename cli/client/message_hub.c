@@ -51,10 +51,10 @@ static void hello_check(struct message_hub *h, size_t peer, const struct hello *
     if (hello->version_max < VERSION_OLDEST) {
         char build[BUILD_VERSION_BYTES];
         build_version_copy(build, hello->build);
-        (void)status_fail(&msg, s.code,
-                          "%.80s (Skep %s) is older than " OLDEST_RELEASE
-                          ": " OLDEST_RELEASE_THROUGH "; " OLDEST_RELEASE_DIRECTLY,
-                          name, build);
+        status_ignore(status_fail(&msg, s.code,
+                                  "%.80s (Skep %s) is older than " OLDEST_RELEASE
+                                  ": " OLDEST_RELEASE_THROUGH "; " OLDEST_RELEASE_DIRECTLY,
+                                  name, build));
     }
     h->on_down(h->data, peer, HUB_INCOMPATIBLE, s, msg.text);
 }

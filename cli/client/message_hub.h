@@ -37,17 +37,16 @@ struct message_hub {
 };
 
 /* Fails as link_hub_open does. limits may be NULL. */
-NODISCARD struct status message_hub_open(struct message_hub *h, const struct tls_identity *own,
-                                         const struct link_limits *limits, struct errmsg *msg);
+struct status message_hub_open(struct message_hub *h, const struct tls_identity *own,
+                               const struct link_limits *limits, struct errmsg *msg);
 /* Runs the loop until all connections are closed, so a callback must not call it. */
 void message_hub_close(struct message_hub *h);
 
 /* Borrows the address until the hub closes. A second call for a peer redials without backoff. */
-NODISCARD struct status message_hub_dial(struct message_hub *h, size_t peer, const char *address,
-                                         struct errmsg *msg);
+struct status message_hub_dial(struct message_hub *h, size_t peer, const char *address,
+                               struct errmsg *msg);
 /* These two need a connected peer. Sending fails as link_send does; on_down follows a drop. */
-NODISCARD struct status message_hub_send(struct message_hub *h, size_t peer,
-                                         const struct message *m);
+struct status message_hub_send(struct message_hub *h, size_t peer, const struct message *m);
 void message_hub_drop(struct message_hub *h, size_t peer, const char *reason);
 
 #endif

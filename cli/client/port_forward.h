@@ -9,8 +9,8 @@
 
 /* Checks that skep-web forwards, and listens on 127.0.0.1. *port may be 0, and gets the port. The
  * caller closes *fd. */
-NODISCARD struct status port_forward_open(const struct https_target *target, uint16_t *port,
-                                          int *fd, struct errmsg *msg);
+struct status port_forward_open(const struct https_target *target, uint16_t *port, int *fd,
+                                struct errmsg *msg);
 /* Serves until a signal ends the process. */
 _Noreturn void port_forward_serve(const struct https_target *target, int fd);
 

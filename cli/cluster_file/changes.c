@@ -521,7 +521,7 @@ struct status changes_run(struct changes *c, struct cluster_view *v, struct errm
         if (!status_is_ok(s)) {
             /* The next run does not know who has created a namespace. */
             if (row->entry == NULL || row->entry->kind > ENTRY_BINDING) {
-                (void)status_is_ok(ownerships_end(c, v, caller, &(struct errmsg){.text = ""}));
+                status_ignore(ownerships_end(c, v, caller, &(struct errmsg){.text = ""}));
             }
             return row->entry != NULL
                        ? yamldoc_blame_node(c->file->doc, row->entry->node, s, msg)

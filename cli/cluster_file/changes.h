@@ -31,10 +31,9 @@ struct change *changes_note(struct changes *c, const char *action, const char *k
                             const char *name, const char *detail);
 /* Adds the changes of all entries. INVALID, with the file's line, for a change that cannot be
  * made. */
-NODISCARD struct status changes_find(struct changes *c, const struct live_entries *live,
-                                     struct errmsg *msg);
+struct status changes_find(struct changes *c, const struct live_entries *live, struct errmsg *msg);
 /* Runs the commands in their order, until one fails. */
-NODISCARD struct status changes_run(struct changes *c, struct cluster_view *v, struct errmsg *msg);
+struct status changes_run(struct changes *c, struct cluster_view *v, struct errmsg *msg);
 /* Prints the rows; returns the exit code. */
 int changes_print(const struct changes *c, bool json);
 

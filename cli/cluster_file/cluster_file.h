@@ -18,10 +18,9 @@ struct cluster_file {
 
 /* INVALID as "FILE:LINE: KEY: problem", and the errors of reading. The section `hosts` and the
  * services on the hosts are left to file_hosts.h. Close f also after a failure. */
-NODISCARD struct status cluster_file_open(struct cluster_file *f, const char *path,
-                                          struct errmsg *msg);
-NODISCARD struct status cluster_file_parse(struct cluster_file *f, const char *path,
-                                           struct bytes text, struct errmsg *msg);
+struct status cluster_file_open(struct cluster_file *f, const char *path, struct errmsg *msg);
+struct status cluster_file_parse(struct cluster_file *f, const char *path, struct bytes text,
+                                 struct errmsg *msg);
 void cluster_file_close(struct cluster_file *f);
 
 /* Whether the file has the section that would list this entry of the cluster. */
@@ -30,21 +29,19 @@ bool cluster_file_covers(const struct cluster_file *f, const struct entry *e);
 /* ---- For the readers of sections. Each error names the node. ---- */
 
 /* keys: those that the mapping may have, up to a NULL; NULL: any. */
-NODISCARD struct status cluster_file_map(const struct cluster_file *f, const struct yamlnode *n,
-                                         const char *const *keys, struct errmsg *msg);
+struct status cluster_file_map(const struct cluster_file *f, const struct yamlnode *n,
+                               const char *const *keys, struct errmsg *msg);
 /* Refuses anything but one value on one line. */
-NODISCARD struct status cluster_file_scalar(const struct cluster_file *f, const struct yamlnode *n,
-                                            struct errmsg *msg);
+struct status cluster_file_scalar(const struct cluster_file *f, const struct yamlnode *n,
+                                  struct errmsg *msg);
 /* Joins a list's values, or takes a single value. */
-NODISCARD struct status cluster_file_join(struct cluster_file *f, const struct yamlnode *n,
-                                          const char *separator, const char **out,
-                                          struct errmsg *msg);
+struct status cluster_file_join(struct cluster_file *f, const struct yamlnode *n,
+                                const char *separator, const char **out, struct errmsg *msg);
 /* *out is the path of the file that the node names, or NULL if there is no such file. */
-NODISCARD struct status cluster_file_path(struct cluster_file *f, const struct yamlnode *n,
-                                          const char **out, struct errmsg *msg);
+struct status cluster_file_path(struct cluster_file *f, const struct yamlnode *n, const char **out,
+                                struct errmsg *msg);
 /* Checks that the files are a certificate and its key. *expiry is the text of its end. */
-NODISCARD struct status cluster_file_certificate(struct cluster_file *f, const char *chain,
-                                                 const char *key, const char *host,
-                                                 const char **expiry, struct errmsg *msg);
+struct status cluster_file_certificate(struct cluster_file *f, const char *chain, const char *key,
+                                       const char *host, const char **expiry, struct errmsg *msg);
 
 #endif

@@ -8,7 +8,7 @@
 #include "cli/cluster_file/cluster_file.h"
 
 /* Also gives the values the form in which the cluster shows them. INVALID. */
-NODISCARD struct status entry_check(struct cluster_file *f, struct entry *e, struct errmsg *msg);
+struct status entry_check(struct cluster_file *f, struct entry *e, struct errmsg *msg);
 /* Whether a cluster file may have this setting. The others record what is going on. */
 bool entry_checks_allow_setting(const char *key);
 /* What an exercise's file and options say about its timer, as in struct host_service. */
@@ -17,8 +17,7 @@ struct entry_exercise {
     bool has_steps, opens_backup;
 };
 /* The name of an exercise that this machine can load. options has blanks between its words. */
-NODISCARD struct status entry_check_exercise(struct cluster_file *f, const char *name,
-                                             const char *options, struct entry_exercise *out,
-                                             struct errmsg *msg);
+struct status entry_check_exercise(struct cluster_file *f, const char *name, const char *options,
+                                   struct entry_exercise *out, struct errmsg *msg);
 
 #endif

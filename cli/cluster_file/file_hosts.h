@@ -27,8 +27,7 @@ struct file_hosts {
 /* The key of a role's hosts: schedulers, agents or web. */
 const char *file_hosts_key(size_t role);
 /* Reads and checks `hosts`, `exercises` and the pools' runners. INVALID, with the file's line. */
-NODISCARD struct status file_hosts_read(struct file_hosts *out, struct cluster_file *f,
-                                        struct errmsg *msg);
+struct status file_hosts_read(struct file_hosts *out, struct cluster_file *f, struct errmsg *msg);
 
 struct live_hosts {
     const char *cluster;

@@ -8,11 +8,10 @@
 #include "cli/cluster_file/changes.h"
 
 /* *out is "KEY=VALUE,KEY=VALUE", and lives as long as `texts`. NOT_FOUND without such a node. */
-NODISCARD struct status file_labels_read(struct entries *texts, struct cluster_view *v,
-                                         const char *node, char **out, struct errmsg *msg);
+struct status file_labels_read(struct entries *texts, struct cluster_view *v, const char *node,
+                               char **out, struct errmsg *msg);
 /* Adds the change of a node's labels. v NULL: the cluster does not exist yet. */
-NODISCARD struct status file_labels_compare(struct changes *c, struct cluster_view *v,
-                                            const char *node, const struct yamlnode *wanted,
-                                            struct errmsg *msg);
+struct status file_labels_compare(struct changes *c, struct cluster_view *v, const char *node,
+                                  const struct yamlnode *wanted, struct errmsg *msg);
 
 #endif

@@ -69,7 +69,7 @@ static const char *amount_of(struct entries *all, const struct field_row *row, c
                              bool *is_zero)
 {
     uint64_t amount = 0;
-    (void)status_is_ok(
+    status_ignore(
         unit_parse(row->shown != NULL ? UNIT_COUNT : row->unit, text, strlen(text), &amount, NULL));
     *is_zero = amount == 0;
     return entries_amount(all, row->unit, amount);

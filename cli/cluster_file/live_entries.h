@@ -25,8 +25,7 @@ bool live_entries_sees_access(const struct live_entries *l, const char *scope);
 /* What a cluster has right after its bootstrap. */
 void live_entries_of_new(struct live_entries *l, const char *root);
 /* Asks a query, whose records then live as long as `keeper`. A request resets its own arena. */
-NODISCARD struct status live_entries_ask(struct entries *keeper, struct cluster_view *v,
-                                         const char *what, const char *name, struct records *out,
-                                         struct errmsg *msg);
+struct status live_entries_ask(struct entries *keeper, struct cluster_view *v, const char *what,
+                               const char *name, struct records *out, struct errmsg *msg);
 
 #endif

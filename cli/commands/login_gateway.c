@@ -241,7 +241,7 @@ int login_gateway(struct cli *cli, const char *url)
     struct status s = gateway_target_read(url, cli->options.ca, &f, &msg);
     s = status_is_ok(s) ? login_run(cli, &f, &made, &msg) : s;
     if (status_is_ok(s)) { /* The response names the gateways. */
-        (void)user_ask(&f, made, &msg).code;
+        status_ignore(user_ask(&f, made, &msg));
     }
     mem_wipe(f.token, sizeof f.token);
     return status_is_ok(s) ? login_print(cli, &f, made) : cli_fail(s, msg.text);

@@ -14,8 +14,8 @@ int audit_pull(struct cli *cli, uint64_t since_ms, piece_fn take, void *data);
 /* Writes the whole audit log and its signed head into a directory. */
 int audit_export_write(struct cli *cli, const char *folder);
 /* Checks such a directory, which must reach until_ms (0: any time). *own is its head. */
-NODISCARD struct status audit_export_check(struct cli *cli, const char *folder, uint64_t until_ms,
-                                           struct audit_head *own, struct audit_verdict *verdict,
-                                           struct errmsg *msg);
+struct status audit_export_check(struct cli *cli, const char *folder, uint64_t until_ms,
+                                 struct audit_head *own, struct audit_verdict *verdict,
+                                 struct errmsg *msg);
 
 #endif

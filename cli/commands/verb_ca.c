@@ -204,7 +204,7 @@ int verb_ca_renew(struct cli *cli)
         return code;
     }
     /* A follower can renew, but only the leader records a holder. No leader is no failure. */
-    (void)status_is_ok(client_leader_find(c, RENEW_LEADER_MS, NULL));
+    status_ignore(client_leader_find(c, RENEW_LEADER_MS, NULL));
     client_close(c); /* It has told what is wrong with the context, if anything is. */
     const struct context *k = NULL;
     struct status s = context_find(cli->contexts, cli->options.context, &k, &msg);

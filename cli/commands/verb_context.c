@@ -52,7 +52,7 @@ int verb_context_remove(struct cli *cli)
     if (status_is_ok(s)) {
         s = context_remove(cli->contexts, cli->args[0]);
         if (!status_is_ok(s)) {
-            (void)status_fail(&msg, s.code, "no context is named %.80s", cli->args[0]);
+            status_ignore(status_fail(&msg, s.code, "no context is named %.80s", cli->args[0]));
         }
     }
     if (status_is_ok(s)) {

@@ -313,7 +313,7 @@ int verb_host_check(struct cli *cli)
     char name[NAME_BYTES_MAX + 1];
     struct host_address address = {.host = ""};
     host_short_name(name);
-    (void)status_is_ok(host_address_default(host_roles[HOST_SCHEDULER].port, &address, NULL));
+    status_ignore(host_address_default(host_roles[HOST_SCHEDULER].port, &address, NULL));
     const bool ok = json_array_size(c.problems) == 0;
     json_t *report = mem_must(json_pack(
         "{s:b, s:s, s:s, s:s, s:o?, s:o, s:o, s:{s:b, s:o}, s:o, s:o, s:o}", "ok", ok, "build",

@@ -64,6 +64,6 @@ int verb_cluster_recover(struct cli *cli)
     char *args[] = {path, recover, option, cli->options.config, cli->options.yes == 0 ? NULL : yes,
                     NULL};
     (void)execv(path, args);
-    (void)status_fail(&msg, STATUS_IO, "%s: %s", path, strerror(errno));
+    status_ignore(status_fail(&msg, STATUS_IO, "%s: %s", path, strerror(errno)));
     return cli_fail(status_of(STATUS_IO), msg.text);
 }

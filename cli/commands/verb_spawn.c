@@ -272,7 +272,8 @@ static void line_print(struct each *e, struct each_line *l)
         struct status s =
             id_list_put(&e->ids, l->done && status_is_ok(l->status) ? l->id : (struct id128){0});
         if (!status_is_ok(s)) {
-            (void)status_fail(&e->why, s.code, "at most %d lines may be waited for", IDS_MAX);
+            status_ignore(
+                status_fail(&e->why, s.code, "at most %d lines may be waited for", IDS_MAX));
             each_stop(e, status_of(STATUS_INVALID));
         }
     }

@@ -28,11 +28,11 @@ struct api_token_wish {
 
 /* Makes a token and has the leader commit it. The status is that of the exchange (client_ask) or of
  * the leader's answer, with its message. The caller wipes out when it is done with it. */
-NODISCARD struct status api_token_create(struct client *c, const struct api_token_wish *wish,
-                                         char out[API_TOKEN_STRING_BYTES], struct errmsg *msg);
+struct status api_token_create(struct client *c, const struct api_token_wish *wish,
+                               char out[API_TOKEN_STRING_BYTES], struct errmsg *msg);
 /* Like api_token_create, for a token that the caller has made. */
-NODISCARD struct status api_token_commit(struct client *c, const struct api_token_wish *wish,
-                                         const char *hash, struct errmsg *msg);
+struct status api_token_commit(struct client *c, const struct api_token_wish *wish,
+                               const char *hash, struct errmsg *msg);
 
 struct web_file {
     char url[WEB_URL_BYTES_MAX + 1];    /* where skep-web listens, as https://HOST:PORT */
@@ -43,18 +43,17 @@ struct web_file {
 };
 
 /* INVALID unless the text is http://HOST... or https://HOST..., without blanks. */
-NODISCARD struct status web_url_check(const char *text, struct errmsg *msg);
+struct status web_url_check(const char *text, struct errmsg *msg);
 /* INVALID when it is not such a file's text. */
-NODISCARD struct status web_file_parse(struct bytes text, struct web_file *out, struct errmsg *msg);
+struct status web_file_parse(struct bytes text, struct web_file *out, struct errmsg *msg);
 /* As contexts_path. */
-NODISCARD struct status web_file_path(char out[CONFIG_PATH_BYTES_MAX + 1], struct errmsg *msg);
+struct status web_file_path(char out[CONFIG_PATH_BYTES_MAX + 1], struct errmsg *msg);
 /* NOT_FOUND without the file; INVALID when it is not such a file; LIMIT, DENIED, IO. */
-NODISCARD struct status web_file_load(struct web_file *out, struct errmsg *msg);
+struct status web_file_load(struct web_file *out, struct errmsg *msg);
 /* Replaces the file at once, mode 0600, and makes its folder. INVALID, DENIED, IO, NOMEM. */
-NODISCARD struct status web_file_save(const struct web_file *f, struct errmsg *msg);
+struct status web_file_save(const struct web_file *f, struct errmsg *msg);
 /* The same two, for a file elsewhere. */
-NODISCARD struct status web_file_read(const char *path, struct web_file *out, struct errmsg *msg);
-NODISCARD struct status web_file_write(const char *path, const struct web_file *f,
-                                       struct errmsg *msg);
+struct status web_file_read(const char *path, struct web_file *out, struct errmsg *msg);
+struct status web_file_write(const char *path, const struct web_file *f, struct errmsg *msg);
 
 #endif

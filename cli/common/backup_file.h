@@ -53,34 +53,31 @@ struct backup_file {
 
 /* cluster_key: where the cluster key comes from (common/seal/wrap.h); NULL: a sealed file stays
  * closed. Reads the header. */
-NODISCARD struct status backup_file_open(struct backup_file *f, const char *path,
-                                         const char *cluster_key, struct errmsg *msg);
+struct status backup_file_open(struct backup_file *f, const char *path, const char *cluster_key,
+                               struct errmsg *msg);
 /* The same for a backup that is fetched; f owns the feed from now on, and name is for messages.
  * The file, without its objects, goes into a duplicate of fd, or into TMPDIR if fd is -1. */
-NODISCARD struct status backup_file_fetch(struct backup_file *f, struct backup_feed *feed, int fd,
-                                          const char *name, const char *cluster_key,
-                                          struct errmsg *msg);
+struct status backup_file_fetch(struct backup_file *f, struct backup_feed *feed, int fd,
+                                const char *name, const char *cluster_key, struct errmsg *msg);
 void backup_file_close(struct backup_file *f);
 /* Reads the whole file: digest, signature by ca_pem (NULL: not checked), and what it holds.
  * Damaged and missing objects are only counted, and later passes skip only those. */
-NODISCARD struct status backup_file_check(struct backup_file *f, const char *ca_pem,
-                                          struct errmsg *msg);
+struct status backup_file_check(struct backup_file *f, const char *ca_pem, struct errmsg *msg);
 /* The same, and afterwards f->fd also contains the objects. A local file is not changed: it is
  * copied to TMPDIR if it lacks its objects. CORRUPT for a damaged or missing object. */
-NODISCARD struct status backup_file_complete(struct backup_file *f, const char *ca_pem,
-                                             struct errmsg *msg);
+struct status backup_file_complete(struct backup_file *f, const char *ca_pem, struct errmsg *msg);
 /* After a check: the revisions and images whose data was lost before the backup; may be empty.
  * A rehearsal adds those that need a damaged object. */
 const char *backup_file_incomplete(const struct backup_file *f);
 /* After backup_file_check of an open file: restores its state into a state machine of its own and
  * fills in the summary. CORRUPT for a state that cannot be restored, or that names code or images
  * which the file lacks without saying so. */
-NODISCARD struct status backup_file_rehearse(struct backup_file *f, struct errmsg *msg);
+struct status backup_file_rehearse(struct backup_file *f, struct errmsg *msg);
 /* verb_backup.c: opens or fetches the backup (backup_source.h), checks and rehearses it as the
  * options say; what fails is printed and *code set. */
 struct cli;
 bool backup_examine(struct cli *cli, const char *path, struct backup_file *f, int *code);
 /* Begins to read again, for backup_reader_next on f->reader. */
-NODISCARD struct status backup_file_rewind(struct backup_file *f, struct errmsg *msg);
+struct status backup_file_rewind(struct backup_file *f, struct errmsg *msg);
 
 #endif

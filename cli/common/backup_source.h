@@ -29,11 +29,11 @@ int backup_locate(struct cli *cli, const char *arg, struct target_entry *entry,
 
 /* Reads these files into the texts of *out; each path may be NULL. The caller closes *out, also
  * after a failure. */
-NODISCARD struct status backup_files_read(const char *credentials, const char *endpoint_ca,
-                                          struct config_backup *out, struct errmsg *msg);
+struct status backup_files_read(const char *credentials, const char *endpoint_ca,
+                                struct config_backup *out, struct errmsg *msg);
 /* Fills in a target from --credentials, --instance-role, --endpoint, --endpoint-ca and --region,
  * with the contents of the files, and checks it. The caller closes *out, also after a failure. */
-NODISCARD struct status backup_target_read(const struct options *o, const char *to,
-                                           struct config_backup *out, struct errmsg *msg);
+struct status backup_target_read(const struct options *o, const char *to, struct config_backup *out,
+                                 struct errmsg *msg);
 
 #endif

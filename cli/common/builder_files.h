@@ -24,8 +24,8 @@ enum builder_kind builder_own(void);
 
 /* The name of a namespace's builder, with a disk of this builder's step. INVALID if the
  * namespace's name is too long for it. */
-NODISCARD struct status builder_function(const char *space, enum builder_kind kind,
-                                         struct name *out, struct errmsg *msg);
+struct status builder_function(const char *space, enum builder_kind kind, struct name *out,
+                               struct errmsg *msg);
 
 /* Reads the line that follows any preamble (builder_preamble.h). NULL: it is not a JSON object of
  * at most 64 MiB. */
@@ -34,8 +34,7 @@ json_t *builder_head_read(FILE *from);
 /* Unpacks the rest of `from` into a new, writable directory, and changes into it. copy: gets the
  * archive's bytes; -1: nothing does. INVALID, with the entry, for an archive that is too large or
  * damaged, or that has a path which leaves the directory. */
-NODISCARD struct status builder_source_take(FILE *from, const char *folder, int copy,
-                                            struct errmsg *msg);
+struct status builder_source_take(FILE *from, const char *folder, int copy, struct errmsg *msg);
 
 /* Sets a key of the result, and writes the file. Takes the value. False and errno. */
 bool builder_result_set(const char *key, json_t *value);

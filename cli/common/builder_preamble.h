@@ -16,13 +16,13 @@
 
 /* Appends the line, unless it would be empty. `files` maps paths to objects with `bytes`, `sha256`
  * and `sent`, and `variables` lists NAME=VALUE. Either may be NULL. NOMEM, IO. */
-NODISCARD struct status builder_preamble_write(json_t *files, json_t *variables, int archive,
-                                               struct buffer *out);
+struct status builder_preamble_write(json_t *files, json_t *variables, int archive,
+                                     struct buffer *out);
 uint64_t builder_preamble_sent_bytes(json_t *files);
 /* Reads from the sent files below `folder`, as if they were one file. *size is the capacity of out,
  * and then the number of bytes, which is 0 at the end. CONFLICT for a file of another size; IO. */
-NODISCARD struct status builder_preamble_read(json_t *files, const char *folder, uint64_t offset,
-                                              void *out, size_t *size, struct errmsg *msg);
+struct status builder_preamble_read(json_t *files, const char *folder, uint64_t offset, void *out,
+                                    size_t *size, struct errmsg *msg);
 
 /* ---- The receiver ---- */
 
@@ -31,7 +31,7 @@ bool builder_preamble_set(json_t *line);
 /* A key of the preamble; NULL if there is none. */
 json_t *builder_preamble_get(const char *key);
 /* Reads the sent files into the current directory, where the archive is unpacked. INVALID, IO. */
-NODISCARD struct status builder_preamble_receive(FILE *from, struct errmsg *msg);
+struct status builder_preamble_receive(FILE *from, struct errmsg *msg);
 /* The digest of a withheld file, and its size unless bytes is NULL. NULL for any other file. */
 const char *builder_preamble_withheld(int dir, const char *path, uint64_t *bytes);
 

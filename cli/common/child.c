@@ -131,9 +131,9 @@ static void ended(struct child *c, int outcome)
         (void)close(c->files[1]);
     }
     if (c->said.text[0] == '\0') {
-        (void)status_fail(&c->said, STATUS_FAILED, "%s %d",
-                          WIFEXITED(outcome) ? "exit code" : "ended by signal",
-                          WIFEXITED(outcome) ? c->code : WTERMSIG(outcome));
+        status_ignore(status_fail(&c->said, STATUS_FAILED, "%s %d",
+                                  WIFEXITED(outcome) ? "exit code" : "ended by signal",
+                                  WIFEXITED(outcome) ? c->code : WTERMSIG(outcome)));
     }
 }
 

@@ -24,27 +24,24 @@ struct child {
 
 /* Starts argv[0], found by PATH, with captured output and without a terminal, so it cannot prompt.
  * input: a file that the child reads from its beginning, or -1 for none. Closes *c first. */
-NODISCARD struct status child_start(struct child *c, const char *const *argv, int input,
-                                    struct errmsg *msg);
+struct status child_start(struct child *c, const char *const *argv, int input, struct errmsg *msg);
 /* The same, but the child keeps our terminal, to which sudo ties a password that it has checked. */
-NODISCARD struct status child_start_attached(struct child *c, const char *const *argv, int input,
-                                             struct errmsg *msg);
+struct status child_start_attached(struct child *c, const char *const *argv, int input,
+                                   struct errmsg *msg);
 /* Starts a user's command without input. It writes to our standard error and to the descriptor
  * output, and gets our environment with the variable added. */
-NODISCARD struct status child_start_visible(struct child *c, char *const *argv, int output,
-                                            const char *variable, const char *value,
-                                            struct errmsg *msg);
+struct status child_start_visible(struct child *c, char *const *argv, int output,
+                                  const char *variable, const char *value, struct errmsg *msg);
 /* Does not block. */
 bool child_has_ended(struct child *c);
 /* Waits for the child. FAILED with its last words unless it exits with 0. */
-NODISCARD struct status child_finish(struct child *c, struct errmsg *msg);
+struct status child_finish(struct child *c, struct errmsg *msg);
 /* child_start, and then child_finish. */
-NODISCARD struct status child_run(struct child *c, const char *const *argv, int input,
-                                  struct errmsg *msg);
+struct status child_run(struct child *c, const char *const *argv, int input, struct errmsg *msg);
 /* Kills a child that still runs, and wipes its output. */
 void child_close(struct child *c);
 
 /* A file in memory with these bytes, as a child's input. The caller closes *fd. */
-NODISCARD struct status child_input(struct bytes data, int *fd, struct errmsg *msg);
+struct status child_input(struct bytes data, int *fd, struct errmsg *msg);
 
 #endif

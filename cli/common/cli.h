@@ -106,13 +106,13 @@ enum exit_code cli_exit_code(enum status_code code);
 
 /* The contexts' file: $SKEP_CONTEXTS, else $XDG_CONFIG_HOME/skep/contexts.yaml, else
  * ~/.config/skep/contexts.yaml. */
-NODISCARD struct status contexts_path(char *out, size_t out_size, struct errmsg *msg);
+struct status contexts_path(char *out, size_t out_size, struct errmsg *msg);
 /* Makes the folders above a file, 0700; what fails shows when the file is written. */
 void parents_make(const char *path);
 /* Reads it, in place of what *out has, which is NULL at first; a file that is not there gives an
  * empty list. */
-NODISCARD struct status contexts_load(struct context_config **out, struct errmsg *msg);
-NODISCARD struct status contexts_save(const struct context_config *c, struct errmsg *msg);
+struct status contexts_load(struct context_config **out, struct errmsg *msg);
+struct status contexts_save(const struct context_config *c, struct errmsg *msg);
 
 /* Opens a client for the chosen context. On failure *code is the exit code and the message was
  * printed. */
@@ -157,16 +157,15 @@ int cli_connect_then(struct cli *cli, cli_then then, const void *data);
 bool cli_records(struct cli *cli, struct client *c, const char *what, const char *name,
                  struct arena *a, struct records *out, int *code);
 /* The same without printing. */
-NODISCARD struct status cli_records_ask(struct client *c, const char *what, const char *name,
-                                        struct arena *a, struct records *out, struct errmsg *msg);
+struct status cli_records_ask(struct client *c, const char *what, const char *name, struct arena *a,
+                              struct records *out, struct errmsg *msg);
 /* The same for a query with more fields. An answer that needs several messages is sorted by its
  * first field, and has their number in `pages`. */
-NODISCARD struct status cli_records_query(struct client *c, struct query q, struct arena *a,
-                                          struct records *out, struct errmsg *msg);
+struct status cli_records_query(struct client *c, struct query q, struct arena *a,
+                                struct records *out, struct errmsg *msg);
 /* The same with a timeout for each page. */
-NODISCARD struct status cli_records_within(struct client *c, struct query q, uint32_t timeout_ms,
-                                           struct arena *a, struct records *out,
-                                           struct errmsg *msg);
+struct status cli_records_within(struct client *c, struct query q, uint32_t timeout_ms,
+                                 struct arena *a, struct records *out, struct errmsg *msg);
 /* The same for a caller that continues after a failure, which has its code and no rows. */
 struct records cli_rows(struct client *c, const char *what, const char *name, uint32_t timeout_ms,
                         struct arena *a);
@@ -203,8 +202,8 @@ struct json_t;
 int output_json(FILE *to, struct json_t *value, size_t flags);
 /* by: --sort, a column's name with a '-' in front for the largest first, or NULL. INVALID when
  * there is no such column. */
-NODISCARD struct status records_sort(struct records *r, const char *const *columns, const char *by,
-                                     struct errmsg *msg);
+struct status records_sort(struct records *r, const char *const *columns, const char *by,
+                           struct errmsg *msg);
 /* By the first field. */
 void records_sort_first(struct records *r);
 bool record_is(const struct record *r, const char *key, const char *value);
@@ -225,33 +224,30 @@ void cells_of_decisions(struct records *r, struct arena *a);
 void cells_of_nodes(struct records *r, struct arena *a);
 
 /* input.c: reads a whole file, or standard input for "-", up to max bytes. */
-NODISCARD struct status input_read(const char *path, size_t max, struct buffer *out,
-                                   struct errmsg *msg);
+struct status input_read(const char *path, size_t max, struct buffer *out, struct errmsg *msg);
 /* Wipes and frees a buffer. */
 void secret_close(struct buffer *b);
 /* The file that --file or - names for the payload; NULL: none. */
-NODISCARD struct status payload_path(const struct cli *cli, const char **out, struct errmsg *msg);
+struct status payload_path(const struct cli *cli, const char **out, struct errmsg *msg);
 /* The payload that --data, --file or - give, at most one of them. */
-NODISCARD struct status payload_read(const struct cli *cli, size_t max, struct buffer *out,
-                                     struct errmsg *msg);
+struct status payload_read(const struct cli *cli, size_t max, struct buffer *out,
+                           struct errmsg *msg);
 /* True when none is given though standard input holds data: *code and a message say so. Asked after
  * connecting, when a pipe's other end has had its time. Also warns of --data @FILE. */
 bool payload_forgotten(const struct cli *cli, int *code);
 /* text NULL: otherwise. */
-NODISCARD struct status duration_of(const char *what, const char *text, uint64_t otherwise_ms,
-                                    uint64_t *ms, struct errmsg *msg);
+struct status duration_of(const char *what, const char *text, uint64_t otherwise_ms, uint64_t *ms,
+                          struct errmsg *msg);
 /* --for of a binding or token. INVALID for 0, which would mean no end. */
-NODISCARD struct status lasting_of(const char *text, uint64_t otherwise_ms, uint64_t *ms,
-                                   struct errmsg *msg);
+struct status lasting_of(const char *text, uint64_t otherwise_ms, uint64_t *ms, struct errmsg *msg);
 /* --timeout of a call or an attempt: at most 24 h. text NULL: 0. */
-NODISCARD struct status timeout_of(const char *text, uint32_t *ms, struct errmsg *msg);
+struct status timeout_of(const char *text, uint32_t *ms, struct errmsg *msg);
 
 /* An option such as --since: a time from now back, as 10m, or a date. text NULL: *out stays. */
-NODISCARD struct status when_parse(const char *option, const char *text, uint64_t *out,
-                                   struct errmsg *msg);
+struct status when_parse(const char *option, const char *text, uint64_t *out, struct errmsg *msg);
 /* The CA that backups and audit logs are signed under: --ca FILE, or the context's. The caller
  * frees it with mem_free. */
-NODISCARD struct status signer_ca_read(struct cli *cli, char **pem, struct errmsg *msg);
+struct status signer_ca_read(struct cli *cli, char **pem, struct errmsg *msg);
 
 /* The commands that do more than forward a request. */
 int verb_access_adopt(struct cli *cli);

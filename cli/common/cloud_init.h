@@ -21,12 +21,10 @@ struct cloud_init {
 
 /* Reads a public OpenPGP key, armored or binary, as armored text with a NUL behind out->size.
  * INVALID, also for a private key; errors of input_read. */
-NODISCARD struct status cloud_init_key_read(const char *path, struct buffer *out,
-                                            struct errmsg *msg);
+struct status cloud_init_key_read(const char *path, struct buffer *out, struct errmsg *msg);
 /* Checks all but the token, so that a mistake is found before a token is created. INVALID. */
-NODISCARD struct status cloud_init_check(const struct cloud_init *c, struct errmsg *msg);
+struct status cloud_init_check(const struct cloud_init *c, struct errmsg *msg);
 /* Appends the script, with a NUL behind out->size. It holds the token. INVALID, NOMEM. */
-NODISCARD struct status cloud_init_format(const struct cloud_init *c, struct buffer *out,
-                                          struct errmsg *msg);
+struct status cloud_init_format(const struct cloud_init *c, struct buffer *out, struct errmsg *msg);
 
 #endif

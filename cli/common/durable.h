@@ -19,10 +19,10 @@ struct id_list {
     size_t count, capacity;
 };
 /* LIMIT beyond IDS_MAX, NOMEM. */
-NODISCARD struct status id_list_put(struct id_list *l, struct id128 id);
+struct status id_list_put(struct id_list *l, struct id128 id);
 void id_list_close(struct id_list *l);
 
-NODISCARD struct status idempotency_key_make(char out[SPAWN_KEY_BYTES_MAX + 1], struct errmsg *msg);
+struct status idempotency_key_make(char out[SPAWN_KEY_BYTES_MAX + 1], struct errmsg *msg);
 
 /* Prints the outcome of one invocation, waiting for its end up to wait_ms (0: not at all; at most
  * WAIT_MS_ALWAYS). *told: an outcome came, be it a failure; otherwise the question failed.

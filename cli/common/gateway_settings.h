@@ -20,11 +20,11 @@
 bool gateway_is_chosen(const struct cli *cli);
 /* INVALID names the variable, and never quotes the URL or the token: either may hold a secret. The
  * caller wipes out->token. */
-NODISCARD struct status gateway_settings_read(struct web_file *out, struct errmsg *msg);
+struct status gateway_settings_read(struct web_file *out, struct errmsg *msg);
 /* The same without a token, for a login. url and ca may be NULL; the environment and web.json then
  * give them. */
-NODISCARD struct status gateway_target_read(const char *url, const char *ca, struct web_file *out,
-                                            struct errmsg *msg);
+struct status gateway_target_read(const char *url, const char *ca, struct web_file *out,
+                                  struct errmsg *msg);
 /* Borrows from `f` and `token`. */
 struct https_target gateway_target_of(const struct web_file *f, const char *token);
 /* Whether the token that commands use is that of a login. */

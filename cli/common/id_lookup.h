@@ -13,8 +13,7 @@ bool invocation_find(struct cli *cli, struct client *c, const char *text, struct
 
 /* If *subject is the ID of an invocation, a failed call or an instance, writes its whole form and
  * points *subject there. A name stays. INVALID if several IDs match, NOT_FOUND if none does. */
-NODISCARD struct status id_lookup_subject(const struct cli *cli, struct client *c,
-                                          const char **subject, char whole[ID_STRING_BYTES],
-                                          struct errmsg *msg);
+struct status id_lookup_subject(const struct cli *cli, struct client *c, const char **subject,
+                                char whole[ID_STRING_BYTES], struct errmsg *msg);
 
 #endif

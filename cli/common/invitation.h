@@ -27,11 +27,10 @@ struct invitation {
 };
 
 /* INVALID unless the text is https://HOST[:PORT][/PREFIX], and safe within a shell's quotes. */
-NODISCARD struct status invitation_url_check(struct bytes url, struct errmsg *msg);
+struct status invitation_url_check(struct bytes url, struct errmsg *msg);
 /* Appends the text and a NUL. NOMEM. */
-NODISCARD struct status invitation_format(const struct invitation *v, struct buffer *out);
+struct status invitation_format(const struct invitation *v, struct buffer *out);
 /* Ignores white space, which mail programs add. INVALID never quotes the text. */
-NODISCARD struct status invitation_parse(struct bytes text, struct invitation *out,
-                                         struct errmsg *msg);
+struct status invitation_parse(struct bytes text, struct invitation *out, struct errmsg *msg);
 
 #endif

@@ -15,12 +15,10 @@ enum { LARGE_FILE_BYTES = 8 << 20 }; /* clients/python/skep/_cli/archive.py has 
 bool large_file_is(const struct package_entry *e);
 /* The SHA-256 digest of a listed file of any size. That of a large file is kept in the user's cache
  * until the file changes. CONFLICT if the file has changed since it was listed; IO. */
-NODISCARD struct status large_file_digest(const struct package_list *list,
-                                          const struct package_entry *e,
-                                          char hex[DIGEST_STRING_BYTES], struct errmsg *msg);
+struct status large_file_digest(const struct package_list *list, const struct package_entry *e,
+                                char hex[DIGEST_STRING_BYTES], struct errmsg *msg);
 /* Copies a listed file, and gives it the mode 0644 or 0755. The same errors. */
-NODISCARD struct status large_file_copy(const struct package_list *list,
-                                        const struct package_entry *e, int parent, const char *name,
-                                        struct errmsg *msg);
+struct status large_file_copy(const struct package_list *list, const struct package_entry *e,
+                              int parent, const char *name, struct errmsg *msg);
 
 #endif

@@ -16,14 +16,13 @@ struct leader_link {
     struct arena arena; /* of the last answer */
 };
 
-NODISCARD struct status leader_link_open(struct leader_link *link, const struct context *context,
-                                         struct errmsg *msg);
+struct status leader_link_open(struct leader_link *link, const struct context *context,
+                               struct errmsg *msg);
 void leader_link_close(struct leader_link *link);
 
 /* The status is that of the exchange, or else of the answer, which lives until the next request. */
-NODISCARD struct status leader_link_ask(struct leader_link *link, const struct message *m,
-                                        uint32_t timeout_ms, struct message *answer,
-                                        struct errmsg *msg);
+struct status leader_link_ask(struct leader_link *link, const struct message *m,
+                              uint32_t timeout_ms, struct message *answer, struct errmsg *msg);
 /* Whether a request that ended so may succeed when it is sent again. */
 bool leader_link_may_pass(struct status s);
 
@@ -34,15 +33,14 @@ struct leader_retry {
 };
 /* Repeats leader_link_ask while leader_link_may_pass holds. That includes an unknown outcome, so
  * the request must be idempotent. */
-NODISCARD struct status leader_link_retry(struct leader_link *link, const struct message *m,
-                                          struct leader_retry retry, struct message *answer,
-                                          struct errmsg *msg);
+struct status leader_link_retry(struct leader_link *link, const struct message *m,
+                                struct leader_retry retry, struct message *answer,
+                                struct errmsg *msg);
 
 /* Calls `each` for the rows of all pages of a query. */
 typedef void (*leader_link_each)(void *data, const struct record *row);
-NODISCARD struct status leader_link_rows(struct leader_link *link, struct query q,
-                                         uint32_t timeout_ms, leader_link_each each, void *data,
-                                         struct errmsg *msg);
+struct status leader_link_rows(struct leader_link *link, struct query q, uint32_t timeout_ms,
+                               leader_link_each each, void *data, struct errmsg *msg);
 
 /* 0 without the key. */
 uint64_t record_number(const struct record *r, const char *key);

@@ -12,7 +12,7 @@ enum { LOGIN_LINE_BYTES_MAX = 16 << 10, LOGIN_CODE_BYTES = 8 << 10 };
 
 /* Writes the authorization code. INVALID: the line is not the redirect of the login with that
  * state. DENIED: the redirect reports the provider's refusal. */
-NODISCARD struct status login_redirect_parse(struct bytes line, const char *state,
-                                             char code[LOGIN_CODE_BYTES], struct errmsg *msg);
+struct status login_redirect_parse(struct bytes line, const char *state,
+                                   char code[LOGIN_CODE_BYTES], struct errmsg *msg);
 
 #endif

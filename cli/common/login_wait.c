@@ -54,7 +54,7 @@ static void browser_open(const char *url)
         .fds = {-1, -1, -1}, .count = 3, .only = true, .detached = true};
     pid_t pid;
     if (display || variable("BROWSER") != NULL) {
-        (void)status_is_ok(
+        status_ignore(
             child_spawn(program, (const char *const[]){program, url, NULL}, &files, &pid, NULL));
     }
 }

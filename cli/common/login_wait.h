@@ -29,8 +29,8 @@ struct login_wait {
  * Standard input works also if the port is not available. */
 void login_wait_begin(struct login_wait *w, uint16_t port, const char *url, bool browser);
 /* DENIED as login_redirect_parse. TIMEOUT; INVALID when no source is left. */
-NODISCARD struct status login_wait_run(struct login_wait *w, const char *state, uint64_t timeout_ms,
-                                       char code[LOGIN_CODE_BYTES], struct errmsg *msg);
+struct status login_wait_run(struct login_wait *w, const char *state, uint64_t timeout_ms,
+                             char code[LOGIN_CODE_BYTES], struct errmsg *msg);
 /* The browser shows the outcome as plain text. */
 void login_wait_close(struct login_wait *w, const char *outcome);
 

@@ -59,7 +59,8 @@ static struct status ask(struct client *c, const struct context *k, uint32_t tim
         s = client_answer_status(&answer, &text, &leader);
         s = status_is_ok(s) && answer.type != MESSAGE_JOIN_REPLY ? status_of(STATUS_INTERNAL) : s;
         if (!status_is_ok(s)) {
-            (void)status_fail(msg, s.code, "%s", text[0] != '\0' ? text : status_text(s.code));
+            status_ignore(
+                status_fail(msg, s.code, "%s", text[0] != '\0' ? text : status_text(s.code)));
         }
     }
     s = status_is_ok(s) ? start_check(answer.join_reply.cert, msg) : s;
@@ -90,7 +91,7 @@ static void leader_show(const struct context *k)
     struct client *c = NULL;
     struct errmsg ignored;
     if (status_is_ok(client_open(&c, k, &ignored))) {
-        (void)status_is_ok(client_leader_find(c, SHOW_MS, &ignored));
+        status_ignore(client_leader_find(c, SHOW_MS, &ignored));
         client_close(c);
     }
 }

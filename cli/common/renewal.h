@@ -10,7 +10,7 @@
 
 /* Has a scheduler that can sign make a new certificate, and replaces the context's files. Waits for
  * another skep that does the same. */
-NODISCARD struct status renewal_run(const struct context *k, struct errmsg *msg);
+struct status renewal_run(const struct context *k, struct errmsg *msg);
 
 /* Behind a command that has reached the cluster: renews its context's certificate if that is due,
  * and warns when it cannot. */

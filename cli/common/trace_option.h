@@ -9,7 +9,7 @@
 
 /* Makes *out in *room from --traceparent, or with option NULL from TRACEPARENT. TRACESTATE goes
  * with it, unless TRACEPARENT names another trace. INVALID only for the option. */
-NODISCARD struct status trace_option_read(const char *option, struct trace_context *room,
-                                          struct bytes *out, struct errmsg *msg);
+struct status trace_option_read(const char *option, struct trace_context *room, struct bytes *out,
+                                struct errmsg *msg);
 
 #endif

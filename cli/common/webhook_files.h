@@ -14,10 +14,10 @@ struct webhook_files {
 
 /* Reads and checks the URL and the CA. ca_path may be NULL. No message repeats the URL.
  * Close f also after a failure. */
-NODISCARD struct status webhook_files_read(struct webhook_files *f, const char *url_path,
-                                           const char *ca_path, struct errmsg *msg);
+struct status webhook_files_read(struct webhook_files *f, const char *url_path, const char *ca_path,
+                                 struct errmsg *msg);
 /* Refuses a URL that was given in place of its file's name. INVALID. */
-NODISCARD struct status webhook_files_check_path(const char *path, struct errmsg *msg);
+struct status webhook_files_check_path(const char *path, struct errmsg *msg);
 void webhook_files_close(struct webhook_files *f);
 
 #endif

@@ -19,7 +19,6 @@ json_t *workspace_roots_collect(const char *folder);
 
 /* Creates the directories and files of such a list. folder: a missing directory, which becomes the
  * outermost root; gets the path that the project must have. INVALID, IO. */
-NODISCARD struct status workspace_roots_create(json_t *roots, char folder[PATH_MAX],
-                                               struct errmsg *msg);
+struct status workspace_roots_create(json_t *roots, char folder[PATH_MAX], struct errmsg *msg);
 
 #endif

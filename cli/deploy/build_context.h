@@ -22,8 +22,7 @@ bool build_context_replaces_code(const struct function_spec *spec);
 /* Lists the files of the request's `reads`, and sets the other fields of the planner's request
  * that describe the selected function's context. In a builder, does not return if the client must
  * first send more. */
-NODISCARD struct status build_context_describe(struct deployment *d, json_t *request,
-                                               struct errmsg *msg);
+struct status build_context_describe(struct deployment *d, json_t *request, struct errmsg *msg);
 
 /* Whether a builder needs only the context of the function's Dockerfile. */
 bool build_context_suffices(const struct function_spec *spec);
@@ -39,9 +38,8 @@ bool build_context_is_unsent(void);
 bool build_context_request(const json_t *reads);
 
 /* Lists what the code or the context of any chosen function needs. */
-NODISCARD struct status build_context_list_all(const struct deployment *d,
-                                               struct package_omissions without,
-                                               struct package_list *out, struct errmsg *msg);
+struct status build_context_list_all(const struct deployment *d, struct package_omissions without,
+                                     struct package_list *out, struct errmsg *msg);
 /* By path, the permissions and the targets of links that an archive of the list does not keep. */
 json_t *build_context_originals(const struct package_list *list);
 /* In a builder: borrows the client's originals until the deploy ends. May be NULL. */

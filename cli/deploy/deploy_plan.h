@@ -18,12 +18,10 @@ void deploy_plan_warn_of_fit(const struct deployment *d);
  * `later` on a node that may still come. */
 bool deploy_plan_offers_steps(const struct deployment *d, bool later);
 /* The revision that deployment_send would create. NOMEM. */
-NODISCARD struct status deploy_plan_revision(const struct deployment *d,
-                                             char out[DIGEST_STRING_BYTES]);
+struct status deploy_plan_revision(const struct deployment *d, char out[DIGEST_STRING_BYTES]);
 /* UNSUPPORTED, with the reason, if layers of that size would keep the function from deploying or
  * from running. */
-NODISCARD struct status deploy_plan_files_check(const struct deployment *d,
-                                                const struct function_spec *spec, uint64_t bytes,
-                                                struct errmsg *msg);
+struct status deploy_plan_files_check(const struct deployment *d, const struct function_spec *spec,
+                                      uint64_t bytes, struct errmsg *msg);
 
 #endif

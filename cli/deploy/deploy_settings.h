@@ -9,16 +9,15 @@
 
 /* Changes the selected function, and prints what has changed. NOT_FOUND if the function is of an
  * application, and the cluster lacks its GPU; errors of the query. */
-NODISCARD struct status deploy_settings_apply(struct deployment *d, struct errmsg *msg);
+struct status deploy_settings_apply(struct deployment *d, struct errmsg *msg);
 
 /* Gives a build step the selected function's GPUs, or else any one GPU, as gpu.names maps them. */
-NODISCARD struct status deploy_settings_step_gpus(struct deployment *d, struct function_spec *needs,
-                                                  struct errmsg *msg);
+struct status deploy_settings_step_gpus(struct deployment *d, struct function_spec *needs,
+                                        struct errmsg *msg);
 
 /* Asks the leader about a function with those needs, under the selected function's name. *row is in
  * the arena, which is reset first. */
-NODISCARD struct status deploy_settings_ask(const struct deployment *d, struct function_spec needs,
-                                            struct arena *a, const struct record **row,
-                                            struct errmsg *msg);
+struct status deploy_settings_ask(const struct deployment *d, struct function_spec needs,
+                                  struct arena *a, const struct record **row, struct errmsg *msg);
 
 #endif

@@ -10,8 +10,8 @@
 
 /* Fills d->functions from d->manifest, callees before their callers, and selects the first.
  * INVALID for a name that the manifest lacks, or has twice. */
-NODISCARD struct status deployment_choose(struct deployment *d, struct deployment_choice choice,
-                                          struct errmsg *msg);
+struct status deployment_choose(struct deployment *d, struct deployment_choice choice,
+                                struct errmsg *msg);
 /* Selects d->functions[at]. */
 void deployment_select(struct deployment *d, size_t at);
 /* Sorts d->functions by name. */

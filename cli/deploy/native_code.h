@@ -9,7 +9,6 @@
 /* For the selected function, whose handler or program is the file `entry`; NULL: it has none in the
  * directory. INVALID if that file is for another architecture. If only other files are, and none is
  * for the cluster's architecture, it prints a warning. */
-NODISCARD struct status native_code_check(const struct deployment *d, const char *entry,
-                                          struct errmsg *msg);
+struct status native_code_check(const struct deployment *d, const char *entry, struct errmsg *msg);
 
 #endif

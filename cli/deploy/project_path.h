@@ -23,8 +23,8 @@ bool project_path_find_compose(const char *folder, char out[NAME_MAX + 1]);
 
 /* INVALID with advice for a file, and for a directory that has a Compose file or a Dockerfile, but
  * no manifest. Other mistakes are left to whoever reads the manifest. */
-NODISCARD struct status project_path_check(const char *path, struct errmsg *msg);
+struct status project_path_check(const char *path, struct errmsg *msg);
 /* The same for a file alone. */
-NODISCARD struct status project_path_check_file(const char *path, struct errmsg *msg);
+struct status project_path_check_file(const char *path, struct errmsg *msg);
 
 #endif

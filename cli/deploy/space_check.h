@@ -30,8 +30,7 @@ struct space_need {
  *
  * An image is not added to that total. It is accepted if a stored version may be the same image,
  * and draws a warning if only its probable size does not fit. */
-NODISCARD struct status space_check(struct client *client, struct space_need need,
-                                    struct errmsg *msg);
+struct status space_check(struct client *client, struct space_need need, struct errmsg *msg);
 
 /* Notes a stored image that the deploy uses, and therefore must not drop. */
 void space_keep(const struct digest *image);
@@ -41,8 +40,8 @@ void space_announce(const char *function, uint64_t bytes);
 void space_expect(const char *function, uint64_t bytes);
 /* Call it before a layer is put. If the quota is full, drops the layers of the function's oldest
  * revisions and says so on standard error. LIMIT as above, and then nothing is dropped. */
-NODISCARD struct status space_make(const struct deployment *d, const struct digest *layer,
-                                   uint64_t bytes, struct errmsg *msg);
+struct status space_make(const struct deployment *d, const struct digest *layer, uint64_t bytes,
+                         struct errmsg *msg);
 /* Ends the deploy. */
 void space_forget(void);
 

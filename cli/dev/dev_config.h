@@ -10,10 +10,9 @@
 void dev_name_daemons(struct dev *d);
 /* Makes the authority, and for each daemon and the user a folder with what they need; fills in the
  * daemons. */
-NODISCARD struct status dev_prepare(struct dev *d, struct errmsg *msg);
+struct status dev_prepare(struct dev *d, struct errmsg *msg);
 /* The configuration of its skep-web, with the daemon's port: 0 at first, so that it takes one that
  * is free, then the one that it took, so that it keeps its address when it is started again. */
-NODISCARD struct status dev_web_write(const struct dev *d, const struct daemon *k,
-                                      struct errmsg *msg);
+struct status dev_web_write(const struct dev *d, const struct daemon *k, struct errmsg *msg);
 
 #endif

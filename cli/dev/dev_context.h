@@ -14,12 +14,12 @@ const struct context *dev_context_find(const struct dev *d, const struct context
 bool dev_context_read(const struct context *k, struct dev *d);
 /* Into the list in memory: the file is written once the cluster serves. The list as it is before
  * stays with the cluster. */
-NODISCARD struct status dev_context_make(struct dev *d, struct cli *cli, struct errmsg *msg);
+struct status dev_context_make(struct dev *d, struct cli *cli, struct errmsg *msg);
 /* Gives back what our context has replaced, as far as it is still there: the context of another
  * development cluster, and the choice of the current one. */
-NODISCARD struct status dev_context_give_back(const struct dev *d, struct context_config *c,
-                                              bool current, struct errmsg *msg);
+struct status dev_context_give_back(const struct dev *d, struct context_config *c, bool current,
+                                    struct errmsg *msg);
 /* Saves the list; an empty one leaves no file. */
-NODISCARD struct status dev_context_write_all(const struct context_config *c, struct errmsg *msg);
+struct status dev_context_write_all(const struct context_config *c, struct errmsg *msg);
 
 #endif

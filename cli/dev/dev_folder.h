@@ -65,34 +65,34 @@ struct dev {
 };
 
 /* Where the folder is: as --data says, or below the user's state. INVALID. */
-NODISCARD struct status dev_find(struct dev *d, const char *given, struct errmsg *msg);
+struct status dev_find(struct dev *d, const char *given, struct errmsg *msg);
 /* The same for the cluster of skep run: STATE/skep/run/dev. INVALID, LIMIT. */
-NODISCARD struct status dev_find_run(struct dev *d, struct errmsg *msg);
+struct status dev_find_run(struct dev *d, struct errmsg *msg);
 /* The folder of our own program, where the daemons' are. */
-NODISCARD struct status dev_find_programs(struct dev *d, struct errmsg *msg);
+struct status dev_find_programs(struct dev *d, struct errmsg *msg);
 /* DATA/NAME/FILE, or DATA/NAME when file is "". */
 void dev_path(const struct dev *d, const char *name, const char *file,
               char out[CONFIG_PATH_BYTES_MAX + 1]);
 
 /* Makes a folder and those above it. */
-NODISCARD struct status dev_make_folder(const char *path, struct errmsg *msg);
+struct status dev_make_folder(const char *path, struct errmsg *msg);
 /* Makes the data folder and notes which of the folders above it were there. */
-NODISCARD struct status dev_make(struct dev *d, struct errmsg *msg);
+struct status dev_make(struct dev *d, struct errmsg *msg);
 /* EXISTS when something is in the data folder, which the cluster's own might replace. */
-NODISCARD struct status dev_check_empty(const struct dev *d, struct errmsg *msg);
+struct status dev_check_empty(const struct dev *d, struct errmsg *msg);
 /* FAILED when the disk has less free than a scheduler needs to take anything on: the start would
  * wait for it in vain. */
-NODISCARD struct status dev_check_space(const struct dev *d, struct errmsg *msg);
+struct status dev_check_space(const struct dev *d, struct errmsg *msg);
 /* Removes what the cluster has in the data folder, then the folder and what a start has made above
  * it. Where others have put something, that stays, and so do the folders that hold it. */
-NODISCARD struct status dev_remove(const struct dev *d, struct errmsg *msg);
+struct status dev_remove(const struct dev *d, struct errmsg *msg);
 /* Removes the folder that a path of ours is in, if it has our name and nothing is left in it. */
 void dev_tidy(const char *path);
 
 /* The daemons, in DATA/dev.state. Writing: EXISTS where another start was first. Reading: NOT_FOUND
  * without a cluster; DENIED where it is another user's. */
-NODISCARD struct status dev_state_write(struct dev *d, struct errmsg *msg);
-NODISCARD struct status dev_state_read(struct dev *d, struct errmsg *msg);
+struct status dev_state_write(struct dev *d, struct errmsg *msg);
+struct status dev_state_read(struct dev *d, struct errmsg *msg);
 bool dev_alive(const struct daemon *k);
 
 #endif

@@ -9,7 +9,6 @@
 
 /* Creates the pool d->pool in the running cluster, which the context leads to, and starts its
  * runner as the cluster's last daemon. */
-NODISCARD struct status dev_pool_start(struct dev *d, const struct context *context,
-                                       struct errmsg *msg);
+struct status dev_pool_start(struct dev *d, const struct context *context, struct errmsg *msg);
 
 #endif

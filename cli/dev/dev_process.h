@@ -12,16 +12,14 @@
 void dev_process_pause(void);
 
 /* Starts the daemon in a session of its own, writing to its log, and notes its process in k. */
-NODISCARD struct status dev_process_start(const struct dev *d, struct daemon *k,
-                                          struct errmsg *msg);
+struct status dev_process_start(const struct dev *d, struct daemon *k, struct errmsg *msg);
 /* The same for the runner of d->pool, which reads DATA/NAME/contexts.yaml. */
-NODISCARD struct status dev_process_start_pool(const struct dev *d, struct daemon *k,
-                                               struct errmsg *msg);
+struct status dev_process_start_pool(const struct dev *d, struct daemon *k, struct errmsg *msg);
 /* The same for skep dev supervise. */
-NODISCARD struct status dev_process_start_supervisor(const struct dev *d, struct daemon *k,
-                                                     bool restart_all, struct errmsg *msg);
+struct status dev_process_start_supervisor(const struct dev *d, struct daemon *k, bool restart_all,
+                                           struct errmsg *msg);
 /* FAILED, with the last line of its log, when a daemon has ended. */
-NODISCARD struct status dev_process_check_all(const struct dev *d, struct errmsg *msg);
+struct status dev_process_check_all(const struct dev *d, struct errmsg *msg);
 /* The last lines of a log, but not the very last one if that is told otherwise. */
 void dev_process_show_log(const struct dev *d, const char *name, bool last);
 /* Sends the signal, and SIGKILL if that does not suffice. Returns when the process has ended. */

@@ -12,10 +12,10 @@
 #include "cli/dev/dev_folder.h"
 
 /* Chooses d->root. INVALID for options that do not go with --sudo. */
-NODISCARD struct status dev_sudo_plan(struct dev *d, struct errmsg *msg);
+struct status dev_sudo_plan(struct dev *d, struct errmsg *msg);
 /* Starts the agents, and notes their processes in d. The schedulers must have a leader. */
-NODISCARD struct status dev_sudo_start(struct dev *d, bool restart_all, struct errmsg *msg);
+struct status dev_sudo_start(struct dev *d, bool restart_all, struct errmsg *msg);
 /* Stops the agents and their instances, and removes d->root. Needs no sudo if that is absent. */
-NODISCARD struct status dev_sudo_stop(const struct dev *d, struct errmsg *msg);
+struct status dev_sudo_stop(const struct dev *d, struct errmsg *msg);
 
 #endif

@@ -11,10 +11,10 @@
 #include "cli/dev/dev_folder.h"
 
 /* Starts the supervisor, and notes its process in d->supervisor and in DATA/supervisor/pid. */
-NODISCARD struct status dev_supervisor_start(struct dev *d, bool restart_all, struct errmsg *msg);
+struct status dev_supervisor_start(struct dev *d, bool restart_all, struct errmsg *msg);
 /* Whether DATA/supervisor/pid still names d->supervisor. */
 bool dev_supervisor_is_recorded(const struct dev *d);
 /* Ends the supervisor, then reads dev.state again: a restart changes a daemon's process. */
-NODISCARD struct status dev_supervisor_stop(struct dev *d, struct errmsg *msg);
+struct status dev_supervisor_stop(struct dev *d, struct errmsg *msg);
 
 #endif

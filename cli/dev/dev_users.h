@@ -10,8 +10,7 @@
 #include "common/pki/identity.h"
 
 /* As the cluster's first user. NOT_FOUND: no scheduler runs. */
-NODISCARD struct status dev_root_connect(const struct dev *d, struct client **out,
-                                         struct errmsg *msg);
+struct status dev_root_connect(const struct dev *d, struct client **out, struct errmsg *msg);
 
 /* Where the folder is the authority of a development cluster that runs, and the user has no binding
  * there: grants him the role root. Standard error tells of that, or why it failed. */

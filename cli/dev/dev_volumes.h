@@ -10,6 +10,6 @@
 /* Writes the marker and sets volumes.shared, unless that is set. A failure is only a warning. */
 void dev_volumes_share(const struct dev *d);
 /* With --sudo, first writes the marker to DEV_STAGE, for root's directory. */
-NODISCARD struct status dev_volumes_stage(const struct dev *d, struct errmsg *msg);
+struct status dev_volumes_stage(const struct dev *d, struct errmsg *msg);
 
 #endif

@@ -16,8 +16,7 @@ struct dev_walls {
 };
 
 /* Asks `AGENT walls`, where agent is the program's path. What starting it gives; IO. */
-NODISCARD struct status dev_walls_find(const char *agent, struct dev_walls *out,
-                                       struct errmsg *msg);
+struct status dev_walls_find(const char *agent, struct dev_walls *out, struct errmsg *msg);
 
 /* Reads the table. Lines that name no wall are skipped. */
 void dev_walls_read(const char *table, struct dev_walls *out);

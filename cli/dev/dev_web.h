@@ -13,8 +13,8 @@
 bool dev_web_listens(const struct dev *d, struct daemon *k);
 /* Makes the token "dev", which may do everything, and writes web.json. The cluster's folder gets a
  * copy of that, and the token as a header for curl. */
-NODISCARD struct status dev_web_open(const struct dev *d, const struct daemon *k,
-                                     const struct context *context, struct errmsg *msg);
+struct status dev_web_open(const struct dev *d, const struct daemon *k,
+                           const struct context *context, struct errmsg *msg);
 /* A curl line, and the page's address. Neither holds the token. */
 void dev_web_print(const struct dev *d, const struct daemon *k);
 /* Writes the path of the file with the token. False: the context is not that of a development

@@ -130,7 +130,8 @@ static int lock_file(const struct run_cluster *r, const char *file, int how, str
             continue;
         }
         if (fd < 0 || flock(fd, how | (msg == NULL ? LOCK_NB : 0)) != 0) {
-            (void)status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
+            status_ignore(
+                status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno)));
             if (fd >= 0) {
                 (void)close(fd);
             }
@@ -246,7 +247,7 @@ struct status run_cluster_open(struct run_cluster *r, const char *idle, struct e
 void run_cluster_close(struct run_cluster *r)
 {
     struct errmsg ignored = {.text = ""};
-    (void)run_cluster_touch(r, &ignored);
+    status_ignore(run_cluster_touch(r, &ignored));
     (void)close(r->users);
     r->users = -1;
 }

@@ -31,8 +31,7 @@ struct run_cluster {
 
 /* Starts the cluster if it is missing, keeps it running until run_cluster_close, and points
  * SKEP_CONTEXTS to it. idle: the value of --idle, or NULL. */
-NODISCARD struct status run_cluster_open(struct run_cluster *r, const char *idle,
-                                         struct errmsg *msg);
+struct status run_cluster_open(struct run_cluster *r, const char *idle, struct errmsg *msg);
 void run_cluster_close(struct run_cluster *r);
 /* Restarts the idle time. */
 struct status run_cluster_touch(const struct run_cluster *r, struct errmsg *msg);

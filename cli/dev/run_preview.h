@@ -15,9 +15,9 @@ struct run_preview {
 };
 
 /* Starts it, or starts it anew if the function's name, web.paths or web.idle have changed. */
-NODISCARD struct status run_preview_serve(struct run_preview *p, const struct run_cluster *cluster,
-                                          const struct function_spec *spec, const char *port,
-                                          struct errmsg *msg);
+struct status run_preview_serve(struct run_preview *p, const struct run_cluster *cluster,
+                                const struct function_spec *spec, const char *port,
+                                struct errmsg *msg);
 /* Does not block. *code is its exit code; it has printed the reason of a failure. */
 bool run_preview_has_ended(struct run_preview *p, int *code);
 void run_preview_close(struct run_preview *p);

@@ -44,36 +44,35 @@ struct bundle {
 
 /* Adds evidence_sources. The caller has set the first four fields, and the directory exists. Close
  * it in any case. */
-NODISCARD struct status bundle_open(struct bundle *b, struct errmsg *msg);
+struct status bundle_open(struct bundle *b, struct errmsg *msg);
 void bundle_close(struct bundle *b);
 
 /* Adds a source without audit records, and returns its index. Copies the name of the file. */
 size_t bundle_add(struct bundle *b, const struct source *s);
 /* Writes a source's file as it is. Each line counts as a row. */
-NODISCARD struct status bundle_put_text(struct bundle *b, size_t source, struct bytes text,
-                                        struct errmsg *msg);
+struct status bundle_put_text(struct bundle *b, size_t source, struct bytes text,
+                              struct errmsg *msg);
 /* Writes the answer to a source's query. Changes the rows. */
-NODISCARD struct status bundle_put_answer(struct bundle *b, size_t source, struct records *answer,
-                                          struct errmsg *msg);
+struct status bundle_put_answer(struct bundle *b, size_t source, struct records *answer,
+                                struct errmsg *msg);
 /* Notes why a source's query failed. */
 void bundle_put_failure(struct bundle *b, size_t source, struct status s, const char *why);
 /* Copies whole lines of the audit log, in order, into the files that want them. */
-NODISCARD struct status bundle_put_records(struct bundle *b, struct bytes lines,
-                                           struct errmsg *msg);
+struct status bundle_put_records(struct bundle *b, struct bytes lines, struct errmsg *msg);
 /* Completes the files. oldest: the number of the oldest audit record that the cluster keeps. */
-NODISCARD struct status bundle_finish(struct bundle *b, uint64_t oldest, struct errmsg *msg);
+struct status bundle_finish(struct bundle *b, uint64_t oldest, struct errmsg *msg);
 size_t bundle_gaps(const struct bundle *b);
 
 /* Creates a file that only its owner can read; closes it and reports any failed write. */
-NODISCARD struct status bundle_file_open(const struct bundle *b, const char *name, FILE **out,
-                                         struct errmsg *msg);
-NODISCARD struct status bundle_file_close(const struct bundle *b, const char *name, FILE *file,
-                                          struct errmsg *msg);
+struct status bundle_file_open(const struct bundle *b, const char *name, FILE **out,
+                               struct errmsg *msg);
+struct status bundle_file_close(const struct bundle *b, const char *name, FILE *file,
+                                struct errmsg *msg);
 
 /* bundle_index.c: writes index.json and index.md, after bundle_finish. */
-NODISCARD struct status bundle_index_write(const struct bundle *b, struct errmsg *msg);
+struct status bundle_index_write(const struct bundle *b, struct errmsg *msg);
 /* Writes only index.md, with this heading, the gaps and the files. */
-NODISCARD struct status bundle_index_write_plain(const struct bundle *b, const char *heading,
-                                                 struct errmsg *msg);
+struct status bundle_index_write_plain(const struct bundle *b, const char *heading,
+                                       struct errmsg *msg);
 
 #endif

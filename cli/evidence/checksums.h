@@ -18,10 +18,10 @@ struct checksums {
 
 /* Both cover every entry of the directory but `subdirectory`, which may be NULL. CORRUPT for an
  * entry that is not a regular file; LIMIT, IO. */
-NODISCARD struct status checksums_write(const char *directory, const char *subdirectory,
-                                        struct checksums *out, struct errmsg *msg);
+struct status checksums_write(const char *directory, const char *subdirectory,
+                              struct checksums *out, struct errmsg *msg);
 /* CORRUPT names a file that was changed, added or removed. */
-NODISCARD struct status checksums_check(const char *directory, const char *subdirectory,
-                                        struct checksums *out, struct errmsg *msg);
+struct status checksums_check(const char *directory, const char *subdirectory,
+                              struct checksums *out, struct errmsg *msg);
 
 #endif

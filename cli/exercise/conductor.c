@@ -515,7 +515,7 @@ static void live_run(struct conductor *c)
     steps_run(c);
     const char *unproven = counted ? retries_await(c) : NULL;
     if (t->sandboxes_are_watched) {
-        (void)sandboxes_read(t, c->link, CLIENT_CONNECT_MS, NULL);
+        status_ignore(sandboxes_read(t, c->link, CLIENT_CONNECT_MS, NULL));
         sandboxes_finish(t, &c->observer.view);
     }
     t->ended_us = trial_now_us(t);

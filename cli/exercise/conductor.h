@@ -29,7 +29,6 @@ void conductor_check(struct stage *stage);
 /* Sets the trial's verdict, and writes its report into the directory unless the cluster refuses the
  * run. Fails if the run cannot begin, or its report cannot be written or recorded. Handles SIGINT,
  * SIGTERM and SIGHUP; a second signal ends the program. */
-NODISCARD struct status conductor_run(struct stage *stage, const char *directory,
-                                      struct errmsg *msg);
+struct status conductor_run(struct stage *stage, const char *directory, struct errmsg *msg);
 
 #endif

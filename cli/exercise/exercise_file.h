@@ -137,8 +137,8 @@ struct exercise {
 
 /* Fills an exercise that is all zeros. INVALID or LIMIT with "FILE:LINE: KEY: cause". Close the
  * exercise whatever the status. */
-NODISCARD struct status exercise_parse(struct exercise *e, const char *path, struct bytes text,
-                                       struct errmsg *msg);
+struct status exercise_parse(struct exercise *e, const char *path, struct bytes text,
+                             struct errmsg *msg);
 void exercise_close(struct exercise *e);
 
 /* Whether the fault takes its targets out of service. */
@@ -159,8 +159,8 @@ uint64_t exercise_recovery_ms(const struct exercise *e);
 uint64_t exercise_length_ms(const struct exercise *e);
 bool exercise_excepts(const struct exercise *e, const char *function);
 /* Adds a check that runs the command in a shell. The texts are borrowed. LIMIT, INVALID. */
-NODISCARD struct status exercise_check_add(struct exercise *e, const char *name,
-                                           const char *command, struct errmsg *msg);
+struct status exercise_check_add(struct exercise *e, const char *name, const char *command,
+                                 struct errmsg *msg);
 /* Whether only the load can measure the criterion. */
 bool criterion_needs_load(enum criterion c);
 
@@ -173,6 +173,6 @@ enum { AMOUNT_TEXT_BYTES = 32 };
 /* "3", "1s500ms", "0.25%". */
 void amount_format(enum amount amount, uint64_t value, char out[AMOUNT_TEXT_BYTES]);
 /* Reads "12.5%". */
-NODISCARD struct status share_parse(const char *text, uint64_t *out, struct errmsg *msg);
+struct status share_parse(const char *text, uint64_t *out, struct errmsg *msg);
 
 #endif

@@ -19,28 +19,28 @@ struct exercise_reader {
 /* NULL: the mapping is NULL, or lacks the key. */
 const struct yamlnode *value_child(const struct yamlnode *map, const char *key);
 /* The node must be NULL, or a mapping with only these keys (up to a NULL), each with a value. */
-NODISCARD struct status value_mapping(const struct exercise_reader *r, const struct yamlnode *n,
-                                      const char *const *keys);
+struct status value_mapping(const struct exercise_reader *r, const struct yamlnode *n,
+                            const char *const *keys);
 /* A list's first item, or the node itself; and the item after `item`, or NULL. */
 const struct yamlnode *value_first(const struct yamlnode *n);
 const struct yamlnode *value_next(const struct yamlnode *n, const struct yamlnode *item);
 
 /* These leave *out unchanged for a node that is NULL. */
-NODISCARD struct status value_text(const struct exercise_reader *r, const struct yamlnode *n,
-                                   const char **out);
+struct status value_text(const struct exercise_reader *r, const struct yamlnode *n,
+                         const char **out);
 /* The index of the value among the words (up to a NULL). */
-NODISCARD struct status value_word(const struct exercise_reader *r, const struct yamlnode *n,
-                                   const char *const *words, size_t *out);
-NODISCARD struct status value_number(const struct exercise_reader *r, const struct yamlnode *n,
-                                     enum unit unit, uint64_t min, uint64_t max, uint64_t *out);
-NODISCARD struct status value_bound(const struct exercise_reader *r, const struct yamlnode *n,
-                                    enum amount amount, struct bound *out);
+struct status value_word(const struct exercise_reader *r, const struct yamlnode *n,
+                         const char *const *words, size_t *out);
+struct status value_number(const struct exercise_reader *r, const struct yamlnode *n,
+                           enum unit unit, uint64_t min, uint64_t max, uint64_t *out);
+struct status value_bound(const struct exercise_reader *r, const struct yamlnode *n,
+                          enum amount amount, struct bound *out);
 
 /* exercise_steps.c: the list under the key `steps`. */
-NODISCARD struct status exercise_steps_read(const struct exercise_reader *r,
-                                            const struct yamlnode *list, struct exercise *e);
+struct status exercise_steps_read(const struct exercise_reader *r, const struct yamlnode *list,
+                                  struct exercise *e);
 /* exercise_checks.c: the mapping under the key `checks`, which may be NULL. */
-NODISCARD struct status exercise_checks_read(const struct exercise_reader *r,
-                                             const struct yamlnode *map, struct exercise *e);
+struct status exercise_checks_read(const struct exercise_reader *r, const struct yamlnode *map,
+                                   struct exercise *e);
 
 #endif

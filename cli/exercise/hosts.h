@@ -8,7 +8,7 @@
 #include "cli/exercise/view.h"
 
 /* Asks the leader for the daemons' machines, and for what only one of them has. */
-NODISCARD struct status hosts_read(struct trial *t, struct leader_link *link, struct errmsg *msg);
+struct status hosts_read(struct trial *t, struct leader_link *link, struct errmsg *msg);
 /* Adds a daemon to the trial. machine: the same text for the daemons of one machine; "":
  * unknown. */
 void hosts_add(struct trial *t, const char *target, const char *machine);

@@ -32,8 +32,8 @@ enum inventory_kind {
 /* An item is a text that names a kind, an object and its version. */
 typedef void (*inventory_each)(void *data, const char *item, const struct record *row);
 /* Visits the items of the shadow cluster. */
-NODISCARD struct status inventory_walk(struct leader_link *link, inventory_each each, void *data,
-                                       struct errmsg *msg);
+struct status inventory_walk(struct leader_link *link, inventory_each each, void *data,
+                             struct errmsg *msg);
 
 /* The restored items. All zeros is empty. */
 struct inventory {
@@ -44,15 +44,13 @@ struct inventory {
 
 void inventory_add(struct inventory *restored, const char *item);
 /* Restores a backup's state in memory as under its own CA, and adds the access that comes back. */
-NODISCARD struct status inventory_add_access(struct inventory *restored, struct bytes state,
-                                             struct errmsg *msg);
+struct status inventory_add_access(struct inventory *restored, struct bytes state,
+                                   struct errmsg *msg);
 void inventory_close(struct inventory *restored);
 /* Notes the counts in the trial, and gives the verdict all that the restore lacks. Measures `lost`:
  * the backup's functions, secrets and schedules that were not restored, the missing items that are
  * older than the backup, and all functions if the backup has none. */
-NODISCARD struct status inventory_compare(const struct inventory *restored,
-                                          const struct backup_file *backup,
-                                          struct leader_link *live, struct trial *t,
-                                          struct errmsg *msg);
+struct status inventory_compare(const struct inventory *restored, const struct backup_file *backup,
+                                struct leader_link *live, struct trial *t, struct errmsg *msg);
 
 #endif

@@ -20,8 +20,8 @@ struct lease {
 };
 
 /* Sets *interrupted when the run is over. All arguments are borrowed until lease_stop. */
-NODISCARD struct status lease_start(struct lease *l, const struct context *context, const char *run,
-                                    atomic_bool *interrupted, struct errmsg *msg);
+struct status lease_start(struct lease *l, const struct context *context, const char *run,
+                          atomic_bool *interrupted, struct errmsg *msg);
 /* Safe on zeros and twice. */
 void lease_stop(struct lease *l);
 

@@ -20,8 +20,7 @@ struct measure_window {
 
 /* Deploys the probe, waits for a first success, and starts the exercise's load. The stage is
  * borrowed until measure_close. */
-NODISCARD struct status measure_start(struct measure **out, struct stage *stage,
-                                      struct errmsg *msg);
+struct status measure_start(struct measure **out, struct stage *stage, struct errmsg *msg);
 /* Counts the requests that were planned in [from_us, to_us) of trial_now_us. */
 void measure_window(struct measure *m, uint64_t from_us, uint64_t to_us,
                     struct measure_window *out);

@@ -145,13 +145,13 @@ static void counters_read(struct observer *o)
     }
     /* Last, because a step's fault is ordered right after this. */
     if (o->trial->sandboxes_are_watched) {
-        (void)sandboxes_read(o->trial, o->link, ASK_MS, NULL);
+        status_ignore(sandboxes_read(o->trial, o->link, ASK_MS, NULL));
     }
 }
 
 void observer_poll(struct observer *o)
 {
-    (void)view_read(&o->view, o->link, ASK_MS, o->plan->nodes_known, NULL);
+    status_ignore(view_read(&o->view, o->link, ASK_MS, o->plan->nodes_known, NULL));
     const uint64_t now_us = trial_now_us(o->trial);
     observer_judge(o, now_us);
     if (o->view.leader.text[0] != '\0' && now_us >= o->counters_us) {

@@ -211,7 +211,7 @@ void probe_remove(struct client *c, const char *run)
     const struct admin cancel = {
         .action = "invocation.cancel", .name = "", .args = args, .args_count = 3};
     const struct admin delete = {.action = "function.delete", .name = PROBE_FUNCTION};
-    (void)act(c, (struct admin){.action = "function.delete", .name = PROBE_WEB}, &msg);
+    status_ignore(act(c, (struct admin){.action = "function.delete", .name = PROBE_WEB}, &msg));
     struct status s = act(c, delete, &msg);
     for (int i = 0; i < REMOVE_TRIES && s.code == STATUS_CONFLICT; i++) {
         s = act(c, cancel, &msg);

@@ -213,7 +213,7 @@ static struct status settled_wait(struct rehearsal *r, size_t *follower, struct 
     size_t settled = 0;
     for (uint64_t until_ms = now_ms() + WAIT_MS; settled < SCHEDULERS && now_ms() < until_ms;) {
         dev_process_pause();
-        (void)view_read(&v, &r->link, HEALTH_ASK_MS, false, msg);
+        status_ignore(view_read(&v, &r->link, HEALTH_ASK_MS, false, msg));
         commit = commit == 0 && v.health == HEALTH_GOOD ? v.commit : commit;
         settled = 0;
         for (size_t i = 0; i < SCHEDULERS && v.health == HEALTH_GOOD; i++) {

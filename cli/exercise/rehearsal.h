@@ -10,6 +10,6 @@
 
 /* Runs the task that the command's argument names, and leaves its processes and files to the
  * keeper. FAILED only if a step of the runbook failed. */
-NODISCARD struct status rehearsal_run(struct cli *cli, const char *directory, struct errmsg *msg);
+struct status rehearsal_run(struct cli *cli, const char *directory, struct errmsg *msg);
 
 #endif

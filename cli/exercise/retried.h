@@ -16,7 +16,6 @@ struct retried {
 
 /* Counts the invocations that existed during the faults and have had a failed attempt. Stops early
  * once some are unfinished. */
-NODISCARD struct status retried_count(struct retried *r, struct leader_link *link,
-                                      struct errmsg *msg);
+struct status retried_count(struct retried *r, struct leader_link *link, struct errmsg *msg);
 
 #endif

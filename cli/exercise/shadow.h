@@ -50,8 +50,8 @@ typedef void (*shadow_each)(void *data, enum shadow_line kind, const char *text)
 /* Runs the task, and calls `each` (may be NULL) for all lines but the last. Nothing of the shadow
  * is left when it returns. FAILED: the line FAILED; CANCELED: interrupted; otherwise UNAVAILABLE.
  */
-NODISCARD struct status shadow_run(const struct shadow_order *order, shadow_each each, void *data,
-                                   const atomic_bool *interrupted, struct errmsg *msg);
+struct status shadow_run(const struct shadow_order *order, shadow_each each, void *data,
+                         const atomic_bool *interrupted, struct errmsg *msg);
 
 /* Inside the shadow: reports a line. */
 void shadow_say(enum shadow_line kind, const char *format, ...)

@@ -11,8 +11,8 @@
 /* Fills the targets of each step, by the view and the trial's instances. `probe` names the probe
  * function. NOT_FOUND when a selector matches nothing, LIMIT above EXERCISE_TARGETS_MAX; the
  * message names the step's line. */
-NODISCARD struct status targets_resolve(struct trial *t, const struct view *v, const char *probe,
-                                        struct errmsg *msg);
+struct status targets_resolve(struct trial *t, const struct view *v, const char *probe,
+                              struct errmsg *msg);
 
 bool step_has_target(const struct trial_step *s, const char *prefix, const char *name);
 bool trial_has_target(const struct trial *t, const char *prefix, const char *name);

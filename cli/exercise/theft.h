@@ -14,7 +14,7 @@
 /* Adds a guard for each permission, so that no identity joins that the user cannot revoke. */
 void theft_plan(struct client *c, struct trial *t);
 /* Measures `revoked`, or fails with the reason why it could not. CANCELED: interrupted. */
-NODISCARD struct status theft_run(struct client *c, struct trial *t, const atomic_bool *interrupted,
-                                  struct errmsg *msg);
+struct status theft_run(struct client *c, struct trial *t, const atomic_bool *interrupted,
+                        struct errmsg *msg);
 
 #endif

@@ -11,8 +11,8 @@
 #include <stdio.h>
 
 /* Fills the trial and the view. A guard that fails is no failure of this function. */
-NODISCARD struct status trial_plan_make(struct trial *t, struct view *v, struct leader_link *link,
-                                        struct errmsg *msg);
+struct status trial_plan_make(struct trial *t, struct view *v, struct leader_link *link,
+                              struct errmsg *msg);
 /* Sets the verdict "refused" if a guard fails, with that guard's value as the reason. */
 void trial_plan_judge(struct trial *t);
 

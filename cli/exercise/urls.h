@@ -10,7 +10,7 @@
 #include "scheduler/backup/curl_lib.h"
 
 /* Reads the gateways' own URLs, that of invitations, and those of the web functions. */
-NODISCARD struct status urls_read(struct trial *t, struct leader_link *link, struct errmsg *msg);
+struct status urls_read(struct trial *t, struct leader_link *link, struct errmsg *msg);
 /* Adds a URL, and finds its gateways among the URL_OF_GATEWAY that were added before. `owner` names
  * the gateway or the function; "" for the other kinds. Borrowed until trial_close. */
 const struct trial_url *urls_add(struct trial *t, enum url_kind kind, const char *url,

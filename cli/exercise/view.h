@@ -59,8 +59,7 @@ struct view {
  * schedulers are valid anyway. */
 struct status view_read(struct view *v, struct leader_link *link, uint32_t timeout_ms,
                         bool with_nodes, struct errmsg *msg);
-NODISCARD struct status view_labels_read(struct view *v, struct leader_link *link,
-                                         struct errmsg *msg);
+struct status view_labels_read(struct view *v, struct leader_link *link, struct errmsg *msg);
 void view_close(struct view *v);
 
 /* NULL: there is no such scheduler, node or gateway. Borrowed until the view changes. */

@@ -19,9 +19,9 @@ void asker_close(struct asker *a);
 
 /* What the leader answers. UNAVAILABLE without a leader, DENIED for a refused certificate,
  * UNSUPPORTED when the schedulers are too old. */
-NODISCARD struct status asker_admin(struct asker *a, const struct admin *admin, struct errmsg *msg);
+struct status asker_admin(struct asker *a, const struct admin *admin, struct errmsg *msg);
 /* The same for the query "own"; asker_field then reads its answer, "" for a missing key. */
-NODISCARD struct status asker_own(struct asker *a, struct errmsg *msg);
+struct status asker_own(struct asker *a, struct errmsg *msg);
 const char *asker_field(const struct asker *a, const char *key);
 bool asker_state_is(const struct asker *a, const char *state);
 

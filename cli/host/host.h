@@ -35,21 +35,20 @@ struct host_path {
 };
 
 /* timeout: the text of --timeout, or NULL for default_ms. INVALID, IO. */
-NODISCARD struct status host_open(struct host *h, const char *timeout, uint64_t default_ms,
-                                  struct errmsg *msg);
+struct status host_open(struct host *h, const char *timeout, uint64_t default_ms,
+                        struct errmsg *msg);
 void host_close(struct host *h);
 bool host_is_privileged(const struct host *h);
 /* DENIED without root. */
-NODISCARD struct status host_need_root(const struct host *h, struct errmsg *msg);
+struct status host_need_root(const struct host *h, struct errmsg *msg);
 /* Checks for root and systemd, and waits until no other command changes this host. */
-NODISCARD struct status host_lock(struct host *h, struct errmsg *msg);
+struct status host_lock(struct host *h, struct errmsg *msg);
 bool host_has_systemd(const struct host *h);
 
 /* NULL: no machine has that role. */
 const struct host_role *host_role_find(const char *name);
 /* Sets wanted[i] for each role in a comma-separated list, which may be NULL. INVALID. */
-NODISCARD struct status host_roles_parse(const char *list, bool wanted[HOST_ROLES],
-                                         struct errmsg *msg);
+struct status host_roles_parse(const char *list, bool wanted[HOST_ROLES], struct errmsg *msg);
 /* The host name up to its first dot, in lower case. */
 void host_short_name(char out[NAME_BYTES_MAX + 1]);
 
@@ -61,27 +60,25 @@ struct host_path host_program(const struct host *h, const struct host_role *r);
 bool host_exists(struct host_path path);
 
 /* NOT_FOUND, naming the package, when the role's program is missing. */
-NODISCARD struct status host_need_program(const struct host *h, const struct host_role *r,
-                                          struct errmsg *msg);
+struct status host_need_program(const struct host *h, const struct host_role *r,
+                                struct errmsg *msg);
 /* Creates the role's data directory, and gives it and its keys to the role's user. */
-NODISCARD struct status host_data_prepare(const struct host *h, const struct host_role *r,
-                                          struct errmsg *msg);
+struct status host_data_prepare(const struct host *h, const struct host_role *r,
+                                struct errmsg *msg);
 /* Installs the text of a cluster key for the scheduler. Another key that is there is renamed, never
  * deleted; CONFLICT while the scheduler runs with it. */
-NODISCARD struct status host_cluster_key_put(const struct host *h, const char *key,
-                                             struct errmsg *msg);
+struct status host_cluster_key_put(const struct host *h, const char *key, struct errmsg *msg);
 
 /* Runs a program, with the input on its stdin. Its stdout is dropped. FAILED when it
  * exits with another code than 0. It has a session of its own, so that Ctrl-C cannot end a join
  * between spending the token and storing the certificate. */
-NODISCARD struct status host_run(const char *const *argv, struct bytes input, struct errmsg *msg);
+struct status host_run(const char *const *argv, struct bytes input, struct errmsg *msg);
 
 bool host_unit_is_active(const struct host *h, const char *unit);
-NODISCARD struct status host_unit(const struct host *h, const char *verb, const char *unit,
-                                  struct errmsg *msg);
+struct status host_unit(const struct host *h, const char *verb, const char *unit,
+                        struct errmsg *msg);
 /* Enables and starts the role's unit, and returns when the daemon has reported readiness. */
-NODISCARD struct status host_start(const struct host *h, const struct host_role *r,
-                                   struct errmsg *msg);
+struct status host_start(const struct host *h, const struct host_role *r, struct errmsg *msg);
 
 /* Prints the fields as one JSON object, or else the text. */
 int host_report(const struct cli *cli, const struct pair *fields, size_t count, const char *text);

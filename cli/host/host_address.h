@@ -16,18 +16,17 @@ struct host_address {
 };
 
 /* Takes HOST or HOST:PORT. INVALID. */
-NODISCARD struct status host_address_parse(const char *text, uint16_t port,
-                                           struct host_address *out, struct errmsg *msg);
+struct status host_address_parse(const char *text, uint16_t port, struct host_address *out,
+                                 struct errmsg *msg);
 /* Where this host reaches its own daemon, whatever becomes of the host's address. False unless the
  * daemon listens on all interfaces. */
 bool host_address_loopback(const char *listen, char out[HOST_LOOPBACK_BYTES]);
 /* This host's address on the route to a peer, given as HOST:PORT. UNAVAILABLE. */
-NODISCARD struct status host_address_towards(const char *peer, uint16_t port,
-                                             struct host_address *out, struct errmsg *msg);
+struct status host_address_towards(const char *peer, uint16_t port, struct host_address *out,
+                                   struct errmsg *msg);
 /* The IPv4 address of the default route's interface, or else the only one besides loopback.
  * INVALID, asking for --address. */
-NODISCARD struct status host_address_default(uint16_t port, struct host_address *out,
-                                             struct errmsg *msg);
+struct status host_address_default(uint16_t port, struct host_address *out, struct errmsg *msg);
 /* False when another program has the port of a listen address. */
 bool host_address_is_free(const char *listen);
 

@@ -9,10 +9,9 @@
 #include "common/config/config_edit.h"
 
 /* Validates the value of --allow-faults, which may be NULL. INVALID. */
-NODISCARD struct status host_config_check_faults(const char *text, struct errmsg *msg);
+struct status host_config_check_faults(const char *text, struct errmsg *msg);
 /* Writes that value as drill.allow. INVALID. */
-NODISCARD struct status host_config_put_faults(struct config_edit *e, const char *text,
-                                               struct errmsg *msg);
+struct status host_config_put_faults(struct config_edit *e, const char *text, struct errmsg *msg);
 
 /* This host's scheduler, for its agent and its gateway. */
 struct host_route {
@@ -27,10 +26,9 @@ struct host_places {
 
 /* Sets the addresses, and the wish's labels and faults. If that changes the file,
  * the unit is stopped first: an interrupted run then leaves no daemon running with the old file. */
-NODISCARD struct status host_config_apply(const struct host *h, const struct host_role *r,
-                                          const struct host_places *addresses,
-                                          const struct host_wish *wish, bool *changed,
-                                          struct errmsg *msg);
+struct status host_config_apply(const struct host *h, const struct host_role *r,
+                                const struct host_places *addresses, const struct host_wish *wish,
+                                bool *changed, struct errmsg *msg);
 
 /* Whether scheduler.yaml says where the cluster key is, even if the file is incomplete. */
 bool host_config_names_key(const struct host *h);

@@ -312,7 +312,7 @@ static struct status join_anew(const struct joiner *j, struct errmsg *msg)
     TRY(host_unit(j->host, "stop", unit, msg));
     struct status s = daemon_join(j, msg);
     if (!status_is_ok(s) && ran) {
-        (void)status_is_ok(host_unit(j->host, "start", unit, NULL));
+        status_ignore(host_unit(j->host, "start", unit, NULL));
     }
     return s;
 }

@@ -30,7 +30,7 @@ struct host_joined {
 };
 
 /* The caller holds the host's lock. */
-NODISCARD struct status host_join(const struct host *h, const struct host_wish *wish,
-                                  struct host_joined *out, struct errmsg *msg);
+struct status host_join(const struct host *h, const struct host_wish *wish, struct host_joined *out,
+                        struct errmsg *msg);
 
 #endif

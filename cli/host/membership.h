@@ -22,8 +22,8 @@ struct membership {
 
 /* NOT_FOUND when the host lacks the role; errors of the configuration file. Close it in any
  * case. */
-NODISCARD struct status membership_read(struct membership *m, const struct host *h,
-                                        const struct host_role *r, struct errmsg *msg);
+struct status membership_read(struct membership *m, const struct host *h, const struct host_role *r,
+                              struct errmsg *msg);
 void membership_close(struct membership *m);
 bool membership_knows(const struct membership *m, const char *scheduler);
 void membership_learn(struct membership *m, const char *scheduler);

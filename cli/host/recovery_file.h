@@ -24,19 +24,18 @@ struct recovery_file {
 };
 
 /* The bounded decoder. INVALID, LIMIT; DENIED when the CA has expired. */
-NODISCARD struct status recovery_file_parse(struct bytes text, int64_t now_s,
-                                            struct recovery_file *out, struct errmsg *msg);
+struct status recovery_file_parse(struct bytes text, int64_t now_s, struct recovery_file *out,
+                                  struct errmsg *msg);
 /* The same from a file; - is stdin. */
-NODISCARD struct status recovery_file_read(const char *path, struct recovery_file *out,
-                                           struct errmsg *msg);
+struct status recovery_file_read(const char *path, struct recovery_file *out, struct errmsg *msg);
 /* Writes it atomically, with mode 0600. */
-NODISCARD struct status recovery_file_write(const struct recovery_file *f, const char *path,
-                                            struct errmsg *msg);
+struct status recovery_file_write(const struct recovery_file *f, const char *path,
+                                  struct errmsg *msg);
 /* Signs a certificate with the file's CA, and sets the CA, certificate and key of *out. The caller
  * closes *out in any case. */
-NODISCARD struct status recovery_file_issue(const struct recovery_file *f, enum role role,
-                                            const struct name *name, int64_t valid_s,
-                                            struct pki_token *out, struct errmsg *msg);
+struct status recovery_file_issue(const struct recovery_file *f, enum role role,
+                                  const struct name *name, int64_t valid_s, struct pki_token *out,
+                                  struct errmsg *msg);
 /* Wipes the keys. Safe on zeros and twice. */
 void recovery_file_close(struct recovery_file *f);
 

@@ -11,6 +11,6 @@
 
 /* Writes the date into each .pyc file below root that matches its source's time and size. Stale
  * files stay stale. IO, DENIED. */
-NODISCARD struct status bytecode_redate(int root, uint32_t unix_s, struct errmsg *msg);
+struct status bytecode_redate(int root, uint32_t unix_s, struct errmsg *msg);
 
 #endif

@@ -15,16 +15,14 @@
 
 /* Moves the recipe's source into its folder, and makes a layer that is named by its lists. CONFLICT
  * if an original has changed since it was listed; LIMIT, IO, NOMEM. */
-NODISCARD struct status image_loose_build(const struct image_recipe *recipe,
-                                          struct image_built *out, struct errmsg *msg);
+struct status image_loose_build(const struct image_recipe *recipe, struct image_built *out,
+                                struct errmsg *msg);
 /* Sets image->loose if the folder holds such a layer, whose file is image->fd. CORRUPT if the tree
  * does not fit the metadata; CONFLICT, IO, NOMEM. */
-NODISCARD struct status image_loose_open(const char *folder, struct image_built *image,
-                                         struct errmsg *msg);
+struct status image_loose_open(const char *folder, struct image_built *image, struct errmsg *msg);
 /* As image_built_chunk. */
-NODISCARD struct status image_loose_read(const struct image_built *image,
-                                         const struct image_chunk *c, struct buffer *out,
-                                         struct errmsg *msg);
+struct status image_loose_read(const struct image_built *image, const struct image_chunk *c,
+                               struct buffer *out, struct errmsg *msg);
 void image_loose_free(struct image_loose *l); /* NULL is fine */
 
 #endif

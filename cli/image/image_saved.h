@@ -9,14 +9,13 @@
 #define IMAGE_SAVED_FILE "image"
 
 /* Writes the chunk lists, the inventory and the configuration beside IMAGE_SAVED_FILE. */
-NODISCARD struct status image_saved_write(const char *folder, const struct image_built *image,
-                                          struct errmsg *msg);
+struct status image_saved_write(const char *folder, const struct image_built *image,
+                                struct errmsg *msg);
 /* Hashes the file only if its lists are missing or damaged; CORRUPT if it then has another digest.
  * The caller sets image->digest and image->originals, and closes the image in any case. */
-NODISCARD struct status image_saved_open(const char *folder, struct image_built *image,
-                                         struct errmsg *msg);
+struct status image_saved_open(const char *folder, struct image_built *image, struct errmsg *msg);
 /* *out stays unchanged if the image has no configuration. */
-NODISCARD struct status image_saved_config(const char *folder, struct arena *a,
-                                           struct oci_config *out, struct errmsg *msg);
+struct status image_saved_config(const char *folder, struct arena *a, struct oci_config *out,
+                                 struct errmsg *msg);
 
 #endif

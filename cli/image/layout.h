@@ -37,19 +37,17 @@ enum layout_form layout_form(int folder, enum layout_form *second);
 /* The one image for Linux on that architecture. NOT_FOUND: a form that names no image, or a
  * missing file; INVALID, UNSUPPORTED, CORRUPT, LIMIT, IO, NOMEM. *out is written only on
  * success. */
-NODISCARD struct status layout_find(int folder, enum layout_form form,
-                                    const struct architecture *wanted, struct arena *a,
-                                    struct layout_image *out, struct errmsg *msg);
+struct status layout_find(int folder, enum layout_form form, const struct architecture *wanted,
+                          struct arena *a, struct layout_image *out, struct errmsg *msg);
 
 /* Opens a layer's file and checks it against what it must be. NOT_FOUND, INVALID, CORRUPT, IO. */
-NODISCARD struct status layout_layer_open(int folder, const struct layout_layer *layer, int *out,
-                                          struct errmsg *msg);
+struct status layout_layer_open(int folder, const struct layout_layer *layer, int *out,
+                                struct errmsg *msg);
 
 /* Deletes the file of a layer that has been unpacked, unless a later layer has the same path. */
 void layout_layer_remove(int folder, const struct layout_image *image, size_t index);
 
 /* The digest and the size of a whole file, wherever its position stands. IO, NOMEM. */
-NODISCARD struct status layout_digest(int fd, struct digest *out, uint64_t *bytes,
-                                      struct errmsg *msg);
+struct status layout_digest(int fd, struct digest *out, uint64_t *bytes, struct errmsg *msg);
 
 #endif

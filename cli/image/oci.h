@@ -77,16 +77,14 @@ struct oci_config {
  * architecture, another kind of layer), LIMIT, NOMEM. *out is written only on success. */
 
 /* Entries without a platform count when none has one that fits. NOT_FOUND: there are no entries. */
-NODISCARD struct status oci_index_decode(struct bytes json, const struct architecture *wanted,
-                                         struct arena *a, struct oci_index *out,
-                                         struct errmsg *msg);
-NODISCARD struct status oci_manifest_decode(struct bytes json, struct arena *a,
-                                            struct oci_manifest *out, struct errmsg *msg);
-NODISCARD struct status oci_config_decode(struct bytes json, const struct architecture *wanted,
-                                          struct arena *a, struct oci_config *out,
-                                          struct errmsg *msg);
-NODISCARD struct status docker_manifest_decode(struct bytes json, struct arena *a,
-                                               struct docker_manifest *out, struct errmsg *msg);
+struct status oci_index_decode(struct bytes json, const struct architecture *wanted,
+                               struct arena *a, struct oci_index *out, struct errmsg *msg);
+struct status oci_manifest_decode(struct bytes json, struct arena *a, struct oci_manifest *out,
+                                  struct errmsg *msg);
+struct status oci_config_decode(struct bytes json, const struct architecture *wanted,
+                                struct arena *a, struct oci_config *out, struct errmsg *msg);
+struct status docker_manifest_decode(struct bytes json, struct arena *a,
+                                     struct docker_manifest *out, struct errmsg *msg);
 
 /* What a file manifest.json is. */
 enum oci_json {

@@ -27,11 +27,11 @@ void owners_close(struct owners *o);
 /* NULL if the file is not in the table. Valid until the next owners_put. */
 const struct file_owner *owners_find(const struct owners *o, const struct stat *st);
 /* Call this for every new file, since it may reuse the inode of a deleted file. IO, NOMEM. */
-NODISCARD struct status owners_put(struct owners *o, int parent, const char *name,
-                                   struct file_owner owner, struct errmsg *msg);
+struct status owners_put(struct owners *o, int parent, const char *name, struct file_owner owner,
+                         struct errmsg *msg);
 
 /* `image` is the erofs file that was packed from the directory `root`. IO, NOMEM, and the errors
  * of common/formats/erofs.h. */
-NODISCARD struct status owners_write(struct owners *o, int root, int image, struct errmsg *msg);
+struct status owners_write(struct owners *o, int root, int image, struct errmsg *msg);
 
 #endif

@@ -25,14 +25,14 @@ struct packed {
 };
 
 /* Reads fd from its beginning, or from where it is if it has none (a pipe). CORRUPT, NOMEM. */
-NODISCARD struct status packed_open(struct packed *p, int fd, bool digest, struct errmsg *msg);
+struct status packed_open(struct packed *p, int fd, bool digest, struct errmsg *msg);
 void packed_close(struct packed *p);
 
 /* The next piece, which stays until the next call; of size 0 at the end. CORRUPT, LIMIT (over
  * twice IMAGE_UNPACKED_BYTES_MAX), NOMEM: for good, with why. */
-NODISCARD struct status packed_next(struct packed *p, const void **data, size_t *size);
+struct status packed_next(struct packed *p, const void **data, size_t *size);
 
 /* Reads what is left, and gives the digest of everything if it was wanted. As packed_next. */
-NODISCARD struct status packed_finish(struct packed *p, struct digest *out, struct errmsg *msg);
+struct status packed_finish(struct packed *p, struct digest *out, struct errmsg *msg);
 
 #endif

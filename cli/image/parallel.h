@@ -16,7 +16,7 @@ typedef struct status (*parallel_task)(void *data, size_t index, struct errmsg *
 size_t parallel_cpus(void);
 /* Starts the tasks in the order of their indexes. Returns the first failure, after which no task
  * starts. */
-NODISCARD struct status parallel_run(size_t count, size_t threads, parallel_task task, void *data,
-                                     struct errmsg *msg);
+struct status parallel_run(size_t count, size_t threads, parallel_task task, void *data,
+                           struct errmsg *msg);
 
 #endif

@@ -13,7 +13,7 @@
  *
  * An image with a configuration also gets the file .skep-image, with a digest of the settings that
  * Skep uses. Images that differ only in those are then different versions. IO, LIMIT, NOMEM. */
-NODISCARD struct status run_derive(struct image_unpack *u, struct oci_config *config,
-                                   struct arena *a, struct errmsg *msg);
+struct status run_derive(struct image_unpack *u, struct oci_config *config, struct arena *a,
+                         struct errmsg *msg);
 
 #endif

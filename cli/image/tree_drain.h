@@ -20,7 +20,6 @@ struct tree_drain *tree_drain_start(const char *tree, struct owners *owners);
 /* Puts an empty file with the same owner in the place of each deleted file, for owners_write, and
  * frees the drain, which may be NULL. `image` is the path of the erofs file, or NULL if mkfs.erofs
  * has failed. CONFLICT if the image lacks a file; IO, NOMEM. */
-NODISCARD struct status tree_drain_finish(struct tree_drain *d, const char *image,
-                                          struct errmsg *msg);
+struct status tree_drain_finish(struct tree_drain *d, const char *image, struct errmsg *msg);
 
 #endif

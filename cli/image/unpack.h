@@ -54,19 +54,18 @@ void image_unpack_close(struct image_unpack *u);
  * digest of the archive, uncompressed; NULL: it is not compared. CORRUPT for what has another one
  * or is no such archive, INVALID for what may not be in one, LIMIT, IO, NOMEM; the message names
  * the entry. The folder holds a part of the layer after a failure. */
-NODISCARD struct status image_unpack_layer(struct image_unpack *u, int fd,
-                                           const struct digest *wanted, struct errmsg *msg);
+struct status image_unpack_layer(struct image_unpack *u, int fd, const struct digest *wanted,
+                                 struct errmsg *msg);
 /* A folder, by the same rules; whiteouts in it mean nothing special. With `owners`, hard links are
  * kept, and the user and group of the folder itself count as root. */
-NODISCARD struct status image_unpack_folder(struct image_unpack *u, const char *folder,
-                                            struct errmsg *msg);
+struct status image_unpack_folder(struct image_unpack *u, const char *folder, struct errmsg *msg);
 
 /* An archive that holds a layout, also from a pipe; whiteouts in it mean nothing special. */
-NODISCARD struct status image_unpack_outer(struct image_unpack *u, int fd, struct errmsg *msg);
+struct status image_unpack_outer(struct image_unpack *u, int fd, struct errmsg *msg);
 
 /* Creates what is missing of a directory's path, for that owner. It needs `owners`. INVALID if the
  * path cannot be a directory of the image; IO, NOMEM. */
-NODISCARD struct status image_unpack_directory(struct image_unpack *u, const char *path,
-                                               struct file_owner owner, struct errmsg *msg);
+struct status image_unpack_directory(struct image_unpack *u, const char *path,
+                                     struct file_owner owner, struct errmsg *msg);
 
 #endif

@@ -77,8 +77,8 @@ struct load_totals {
 };
 
 /* Begins to connect to the context's schedulers. */
-NODISCARD struct status load_open(struct load **out, const struct context *context,
-                                  const struct load_options *options, struct errmsg *msg);
+struct status load_open(struct load **out, const struct context *context,
+                        const struct load_options *options, struct errmsg *msg);
 /* Returns when the load has ended, and nothing is outstanding or the grace period is over. */
 void load_run(struct load *t);
 /* Borrowed until load_close. */

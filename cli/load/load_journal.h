@@ -46,8 +46,7 @@ void load_journal_call(FILE *f, uint64_t now_us, uint64_t sent_us);
 
 /* Reads a whole journal whose keys are PREFIX-NUMBER. Two acknowledgements of one key with
  * different ids, or of one id twice with different keys, are INVALID, with a message. */
-NODISCARD struct status load_journal_read(const char *path, struct load_promises *out,
-                                          struct errmsg *msg);
+struct status load_journal_read(const char *path, struct load_promises *out, struct errmsg *msg);
 void load_promises_close(struct load_promises *p);
 
 #endif

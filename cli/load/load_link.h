@@ -29,9 +29,8 @@ struct load_events {
 };
 
 /* Begins to connect to all the context's schedulers. */
-NODISCARD struct status load_link_open(struct load_link **out, const struct context *context,
-                                       uint32_t slots, const struct load_events *events,
-                                       struct errmsg *msg);
+struct status load_link_open(struct load_link **out, const struct context *context, uint32_t slots,
+                             const struct load_events *events, struct errmsg *msg);
 void load_link_close(struct load_link *l);
 
 /* Sends m for a free slot (its request number is set here) to the leader, or whoever may know it.

@@ -9,14 +9,14 @@
 
 /* Takes the image from this machine's cache or the namespace if it can. The reference may lack
  * docker://. With --plan nothing is pulled, and the digest may stay zero. */
-NODISCARD struct status base_pull_run(struct deployment *d, const char *reference,
-                                      struct deployment_layer *out, struct errmsg *msg);
+struct status base_pull_run(struct deployment *d, const char *reference,
+                            struct deployment_layer *out, struct errmsg *msg);
 
 struct build;
 /* As layer_stack_build, but it reads the image's manifest first. It downloads nothing if the cache
  * or the namespace has the image that a tag names, or if the image is too large (LIMIT). A builder
  * whose disk is too small exits through builder_rerun. */
-NODISCARD struct status base_pull_build(struct deployment *d, struct build *b,
-                                        struct deployment_layer *layer);
+struct status base_pull_build(struct deployment *d, struct build *b,
+                              struct deployment_layer *layer);
 
 #endif

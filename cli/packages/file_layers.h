@@ -13,7 +13,7 @@
 /* After deployment_connect, and before the first build. Packs the code again if the large files
  * must stay in it. In a builder, it also notes the files that a run with a disk would need, and
  * exits through builder_rerun while layers lack files. */
-NODISCARD struct status file_layers_prepare(struct deployment *d, struct errmsg *msg);
+struct status file_layers_prepare(struct deployment *d, struct errmsg *msg);
 /* Whether the selected function has such layers. */
 bool file_layers_are_used(const struct deployment *d);
 

@@ -11,6 +11,6 @@
 uint64_t file_tree_bytes(const char *path);
 /* Hashes the names below the path, the content, the targets of links, and which files are
  * executable. It is no SHA-256 digest. Adds to the progress. */
-NODISCARD struct status file_tree_hash(const char *path, struct digest *out, struct errmsg *msg);
+struct status file_tree_hash(const char *path, struct digest *out, struct errmsg *msg);
 
 #endif

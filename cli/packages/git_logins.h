@@ -10,7 +10,7 @@
 #include "cli/packages/build.h"
 
 /* Creates a private directory in b->work, and sets b->environment. Does nothing without git. */
-NODISCARD struct status git_logins_open(struct build *b);
+struct status git_logins_open(struct build *b);
 /* Prints the warnings, and removes the directory. */
 void git_logins_close(struct build *b);
 

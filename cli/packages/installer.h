@@ -17,18 +17,17 @@
 
 /* In a builder, before the work directory is made. Exits through builder_rerun if this builder has
  * no disk, or if no installer gets capacity beside it. UNSUPPORTED for Debian packages. */
-NODISCARD struct status installer_open(struct deployment *d, struct build *b, enum package_set set);
+struct status installer_open(struct deployment *d, struct build *b, enum package_set set);
 /* As parts_install and parts_make, but each tree is still in its archive. */
-NODISCARD struct status installer_run(struct deployment *d, struct build *b, enum package_set set);
-NODISCARD struct status installer_parts_fetch(struct deployment *d, struct build *b,
-                                              enum package_set set);
+struct status installer_run(struct deployment *d, struct build *b, enum package_set set);
+struct status installer_parts_fetch(struct deployment *d, struct build *b, enum package_set set);
 const char *installer_archive(struct build *b, const char *tree);
 /* Replaces the archive of b->tree by that tree. */
-NODISCARD struct status installer_unpack(struct build *b);
+struct status installer_unpack(struct build *b);
 
 /* b->parts and b->python in an order or a result. The caller releases the object. */
 json_t *installer_parts_encode(const struct build *b);
-NODISCARD struct status installer_parts_decode(struct build *b, json_t *object);
+struct status installer_parts_decode(struct build *b, json_t *object);
 /* b->work in an installer. That of conda stays, since pip runs on the environment's Python. */
 const char *installer_work(const struct build *b);
 

@@ -13,14 +13,14 @@
 
 /* Looks in this machine's cache, and then in the namespace. b->lock is set. The layer's digest
  * stays zero unless all of its parts are found too. */
-NODISCARD struct status layer_stack_find(const struct deployment *d, struct build *b,
-                                         struct deployment_layer *layer);
+struct status layer_stack_find(const struct deployment *d, struct build *b,
+                               struct deployment_layer *layer);
 /* Gives base->parts a layer for each of b->parts, and marks those that are not found as missing. */
 void layer_stack_parts_find(const struct deployment *d, struct build *b,
                             struct deployment_layer *base);
 /* Installs the packages, and packs the base layer and the parts that are not found. The parts of
  * models and files are uploaded at once: weight_upload.h. */
-NODISCARD struct status layer_stack_build(struct deployment *d, struct build *b,
-                                          enum package_set set, struct deployment_layer *layer);
+struct status layer_stack_build(struct deployment *d, struct build *b, enum package_set set,
+                                struct deployment_layer *layer);
 
 #endif

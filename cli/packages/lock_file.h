@@ -12,13 +12,13 @@ void lock_file_choose(struct build *b, const char *usual);
  * file of that usual name. */
 void lock_file_warn_of_other(struct build *b, const char *usual);
 /* The first lines of a lock file that Skep writes, which have the digest of the inputs. */
-NODISCARD struct status lock_file_header(struct build *b, struct bytes inputs,
-                                         bool fits_one_architecture, const char **out);
+struct status lock_file_header(struct build *b, struct bytes inputs, bool fits_one_architecture,
+                               const char **out);
 /* Whether Skep has written the lock file with this text. */
 bool lock_file_is_own(const char *text);
 /* After ecosystem.inputs. Sets b->lock if a file holds for the present inputs, and otherwise
  * b->outdated. Clears b->native unless the project's own lock file is used. */
-NODISCARD struct status lock_file_read(struct build *b);
+struct status lock_file_read(struct build *b);
 /* After ecosystem.inputs: whether b->lock_name would be installed as it is. Prints nothing. */
 bool lock_file_holds(struct build *b);
 /* Returns whether the file changed. A read-only directory gets only a warning. */

@@ -25,10 +25,10 @@ struct node_build {
 };
 
 /* Fills b->own, b->inputs and b->native. */
-NODISCARD struct status node_project_read(struct build *b);
+struct status node_project_read(struct build *b);
 /* The caller releases *out. INVALID with the file and line. */
-NODISCARD struct status node_manifest_read(struct build *b, const char *path, json_t **out);
+struct status node_manifest_read(struct build *b, const char *path, json_t **out);
 /* Runs the allowed install scripts, and removes what refers to this machine. */
-NODISCARD struct status node_tree_finish(struct build *b, const char *copy);
+struct status node_tree_finish(struct build *b, const char *copy);
 
 #endif

@@ -15,8 +15,8 @@ const char *parts_tree(struct build *b, size_t index);
 
 /* Runs ecosystem_install, and sets b->parts. Afterwards, b->tree has the finished files that belong
  * to no part. */
-NODISCARD struct status parts_install(struct build *b);
+struct status parts_install(struct build *b);
 /* Finishes the directory of each part that is `missing`. */
-NODISCARD struct status parts_make(struct build *b);
+struct status parts_make(struct build *b);
 
 #endif

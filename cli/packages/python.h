@@ -29,19 +29,18 @@ struct python_build {
 void python_tool_find(struct build *b, const char *root, const char *named, const char *program);
 bool python_tool_reads(const char *file_name);
 /* Installs into b->work/parts. */
-NODISCARD struct status python_tool_run(struct build *b);
+struct status python_tool_run(struct build *b);
 /* Runs pyproject.py. The caller owns the answer. */
-NODISCARD struct status python_project_ask(struct build *b, const char *const *words, json_t **out);
+struct status python_project_ask(struct build *b, const char *const *words, json_t **out);
 
 /* Whether the manifest provides the interpreter, by an image, conda or the key python. */
 bool python_is_given(const struct function_spec *spec);
 /* Sets the project's python_version for any other function, before its builds. b is a build of
  * packages.python that serves only this call. nodes: their versions, the most common first; empty
  * if they are not known. from_conda: the function needs a conda layer with that Python. */
-NODISCARD struct status python_version_choose(struct build *b, const struct words *nodes,
-                                              bool *from_conda);
+struct status python_version_choose(struct build *b, const struct words *nodes, bool *from_conda);
 /* Sets the project's python_version, unless an earlier step has decided it. */
-NODISCARD struct status python_version_settle(struct build *b);
+struct status python_version_settle(struct build *b);
 /* The version and the reason for it. */
 const char *python_version_text(struct build *b);
 /* An interpreter of that version on this machine, or NULL. */
@@ -50,6 +49,6 @@ const char *python_program_find(struct build *b);
 /* The lines of a requirements file, with continued lines joined. */
 struct words requirements_lines(struct build *b, const char *text);
 /* Reads the requirements and the files that they include into b->own and b->inputs. */
-NODISCARD struct status requirements_scan(struct build *b, const struct words *lines);
+struct status requirements_scan(struct build *b, const struct words *lines);
 
 #endif

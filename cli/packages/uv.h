@@ -14,14 +14,13 @@ const char *uv_host_python(struct build *b);
 /* All of the following need b->work. */
 
 /* Installs packages and their dependencies into a directory, for uv_host_python. */
-NODISCARD struct status uv_install_tool(struct build *b, const char *target,
-                                        const char *const *requirements);
+struct status uv_install_tool(struct build *b, const char *target, const char *const *requirements);
 /* Adds the words that start uv for a project's own lock file. The user's uv comes first, since the
  * project may require its version. */
-NODISCARD struct status uv_project_words(struct build *b, struct words *command);
+struct status uv_project_words(struct build *b, struct words *command);
 /* For packages.python: installs b->lock into b->work/parts. Without a lock, it resolves first. */
-NODISCARD struct status uv_install_lock(struct build *b);
+struct status uv_install_lock(struct build *b);
 /* For packages.python: installs exactly these requirements into b->work/parts. */
-NODISCARD struct status uv_install_only(struct build *b, const struct words *requirements);
+struct status uv_install_only(struct build *b, const struct words *requirements);
 
 #endif

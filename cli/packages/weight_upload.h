@@ -14,11 +14,11 @@
 /* In both functions, base->parts has a layer for each of b->parts, with what was found of it. */
 
 /* Refuses parts that the cluster would not store. Downloads nothing. DENIED, LIMIT, UNSUPPORTED. */
-NODISCARD struct status weight_upload_check(const struct deployment *d, struct build *b,
-                                            const struct deployment_layer *base);
+struct status weight_upload_check(const struct deployment *d, struct build *b,
+                                  const struct deployment_layer *base);
 /* Puts the parts that are `missing`, or only in the cache, into the namespace. Afterwards, no part
  * is `missing`. b->work exists. */
-NODISCARD struct status weight_upload_run(struct deployment *d, struct build *b,
-                                          enum package_set set, struct deployment_layer *base);
+struct status weight_upload_run(struct deployment *d, struct build *b, enum package_set set,
+                                struct deployment_layer *base);
 
 #endif

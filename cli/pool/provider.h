@@ -33,8 +33,7 @@ struct provider_request {
 };
 
 /* Appends the request as one line. NOMEM. */
-NODISCARD struct status provider_request_encode(const struct provider_request *r,
-                                                struct buffer *out);
+struct status provider_request_encode(const struct provider_request *r, struct buffer *out);
 
 struct provider_machine {
     const char *name;
@@ -53,8 +52,8 @@ struct provider_answer {
 
 /* Decodes a provider's output into the arena. Unknown fields are ignored, and an unknown error
  * counts as internal. INVALID or LIMIT, with the field in the message; NOMEM. */
-NODISCARD struct status provider_answer_decode(struct bytes text, enum provider_action action,
-                                               struct arena *a, struct provider_answer *out,
-                                               struct errmsg *msg);
+struct status provider_answer_decode(struct bytes text, enum provider_action action,
+                                     struct arena *a, struct provider_answer *out,
+                                     struct errmsg *msg);
 
 #endif

@@ -24,18 +24,17 @@ struct provider_process {
 };
 
 /* NOT_FOUND unless the program, a path or a name on the PATH, is an executable file. */
-NODISCARD struct status provider_process_check(const char *program, struct errmsg *msg);
+struct status provider_process_check(const char *program, struct errmsg *msg);
 /* Starts argv with the request as its standard input. There is nothing to close after a failure. */
-NODISCARD struct status provider_process_start(struct provider_process *p, char *const *argv,
-                                               struct bytes request, uint64_t now_ms,
-                                               struct errmsg *msg);
+struct status provider_process_start(struct provider_process *p, char *const *argv,
+                                     struct bytes request, uint64_t now_ms, struct errmsg *msg);
 /* Reads the available output, and kills a program that has passed a bound. Returns true once the
  * program has ended, even if a process that it has started still holds its standard output. */
 bool provider_process_step(struct provider_process *p, uint64_t now_ms);
 /* Decodes the answer of a program that has ended. The message says why there is none. */
-NODISCARD struct status provider_process_answer(const struct provider_process *p,
-                                                enum provider_action action, struct arena *a,
-                                                struct provider_answer *out, struct errmsg *msg);
+struct status provider_process_answer(const struct provider_process *p, enum provider_action action,
+                                      struct arena *a, struct provider_answer *out,
+                                      struct errmsg *msg);
 /* Kills the program if it still runs. Safe twice. */
 void provider_process_close(struct provider_process *p);
 

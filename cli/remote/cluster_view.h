@@ -20,24 +20,23 @@ bool cluster_view_open(struct cluster_view *v, struct cli *cli, int *code);
 void cluster_view_close(struct cluster_view *v);
 
 /* The records are borrowed until the next request. */
-NODISCARD struct status cluster_view_ask(struct cluster_view *v, const char *what, const char *name,
-                                         struct records *out, struct errmsg *msg);
+struct status cluster_view_ask(struct cluster_view *v, const char *what, const char *name,
+                               struct records *out, struct errmsg *msg);
 /* Sends an action that may be repeated, again while its outcome is unknown. detail may be NULL, and
  * is borrowed until the next request. */
-NODISCARD struct status cluster_view_act(struct cluster_view *v, const struct admin *action,
-                                         struct bytes *detail, struct errmsg *msg);
+struct status cluster_view_act(struct cluster_view *v, const struct admin *action,
+                               struct bytes *detail, struct errmsg *msg);
 /* Runs a command of this program in the view's context, without showing its output. args ends with
  * NULL. input: as in child_start. The caller closes the child. */
-NODISCARD struct status cluster_view_command(const struct cli *cli, struct child *c,
-                                             const char *const *args, int input,
-                                             struct errmsg *msg);
+struct status cluster_view_command(const struct cli *cli, struct child *c, const char *const *args,
+                                   int input, struct errmsg *msg);
 
 /* All nodes, by name. A new leader calls nodes lost until their agents have come, so this waits a
  * few seconds while more are absent than in the last list. A failure is printed, with *code set. */
 bool cluster_view_nodes(struct cluster_view *v, struct arena *a, struct records *out, int *code);
 
 /* The context's CA certificate, as host_facts_ca gives it. */
-NODISCARD struct status cluster_view_ca(struct cli *cli, uint64_t *ca, struct errmsg *msg);
+struct status cluster_view_ca(struct cli *cli, uint64_t *ca, struct errmsg *msg);
 
 /* STEP_DONE for success, STEP_WAIT for a failure that passes. */
 enum step_result step_of_request(struct status s);

@@ -55,8 +55,7 @@ struct host_facts {
 extern const char HOST_FACTS_SCRIPT[];
 
 /* INVALID when the text is not the script's whole output. */
-NODISCARD struct status host_facts_parse(const char *text, struct host_facts *out,
-                                         struct errmsg *msg);
+struct status host_facts_parse(const char *text, struct host_facts *out, struct errmsg *msg);
 
 /* Tells CA certificates apart, to catch a host of another cluster. Ignores white space. */
 uint64_t host_facts_ca(const char *pem, size_t size);

@@ -53,7 +53,7 @@ bool host_setup_plan(const struct host_wishes *w, struct remote_hosts *hosts,
 int host_setup_apply(struct cluster_view *v, struct remote_hosts *hosts);
 
 /* Checks a text as the role's daemon would. INVALID. */
-NODISCARD struct status host_setup_check_config(size_t role, const char *name, struct bytes text,
-                                                struct errmsg *msg);
+struct status host_setup_check_config(size_t role, const char *name, struct bytes text,
+                                      struct errmsg *msg);
 
 #endif

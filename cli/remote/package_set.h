@@ -32,8 +32,7 @@ struct package_set {
 /* Opens what the options name: --packages DIR, whose files dpkg-deb reads; --archive FILE;
  * --version; or else this program's own release, if it has one. INVALID, also unless the packages
  * have at least skep, and are of one version and architecture. */
-NODISCARD struct status package_set_open(struct package_set *p, const struct options *o,
-                                         struct errmsg *msg);
+struct status package_set_open(struct package_set *p, const struct options *o, struct errmsg *msg);
 /* Only after package_set_open has succeeded. */
 void package_set_close(struct package_set *p);
 
@@ -41,14 +40,12 @@ void package_set_close(struct package_set *p);
     "give --archive FILE or --packages DIR; deploy/build-archive.py and deploy/build-packages.sh " \
     "make them"
 /* NOT_FOUND names a package among the bits that the set lacks. */
-NODISCARD struct status package_set_check(const struct package_set *p, unsigned bits,
-                                          struct errmsg *msg);
+struct status package_set_check(const struct package_set *p, unsigned bits, struct errmsg *msg);
 
 /* Begins to copy these packages to the host and to install them, which restarts their
  * services. A package that has the version already is installed again. */
-NODISCARD struct status package_set_install(struct package_set *p, unsigned bits,
-                                            const char *destination, struct child *c,
-                                            struct errmsg *msg);
+struct status package_set_install(struct package_set *p, unsigned bits, const char *destination,
+                                  struct child *c, struct errmsg *msg);
 
 /* The first line of a script that changes a host. An interrupted command leaves its script running,
  * and the next one waits for it. */

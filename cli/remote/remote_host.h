@@ -73,14 +73,13 @@ static inline struct remote_host *remote_host_of(struct rolling_item *item)
 }
 
 /* Adds a host. user: for a destination without one; may be NULL. */
-NODISCARD struct status remote_hosts_add(struct remote_hosts *l, const char *name,
-                                         const char *destination, const char *user,
-                                         struct errmsg *msg);
+struct status remote_hosts_add(struct remote_hosts *l, const char *name, const char *destination,
+                               const char *user, struct errmsg *msg);
 /* Adds the hosts of an option's value, [NAME=][USER@]HOST separated by commas, and gives them these
  * roles. NAME is HOST by default. A name that the list has already must have the same destination.
  * text may be NULL. */
-NODISCARD struct status remote_hosts_parse(struct remote_hosts *l, const char *text, unsigned roles,
-                                           const char *user, struct errmsg *msg);
+struct status remote_hosts_parse(struct remote_hosts *l, const char *text, unsigned roles,
+                                 const char *user, struct errmsg *msg);
 void remote_hosts_remove(struct remote_hosts *l, size_t at);
 /* Moves a host to the end of another list. */
 void remote_hosts_move(struct remote_hosts *l, size_t at, struct remote_hosts *to);
@@ -105,8 +104,8 @@ unsigned remote_host_packages(const struct remote_host *h);
 /* Those of them that are not installed in this version; with "", in any version. */
 unsigned remote_host_outdated(const struct remote_host *h, const char *version);
 /* Whether the packages can be installed there. */
-NODISCARD struct status remote_host_check(const struct remote_host *h, const struct package_set *p,
-                                          struct errmsg *msg);
+struct status remote_host_check(const struct remote_host *h, const struct package_set *p,
+                                struct errmsg *msg);
 
 /* "scheduler,web" */
 void remote_roles_format(unsigned roles, char text[ROLES_TEXT_BYTES]);

@@ -54,8 +54,8 @@ struct rolling {
 bool rolling_run(const struct rolling *r, struct rolling_item *const *items, size_t count);
 
 /* "N" or "N%" of count, at least 1 and at most ROLLING_BATCH_MAX. INVALID names the option. */
-NODISCARD struct status rolling_share_parse(const char *option, const char *text, size_t count,
-                                            size_t *out, struct errmsg *msg);
+struct status rolling_share_parse(const char *option, const char *text, size_t count, size_t *out,
+                                  struct errmsg *msg);
 
 /* Whether the reason of a step that waits is about to be printed, so that a question pays off. */
 bool rolling_tells_soon(const struct rolling_item *item);

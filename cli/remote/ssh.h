@@ -13,7 +13,7 @@ enum { SSH_DESTINATION_BYTES_MAX = 255, SSH_UNREACHABLE = 255 /* the exit code o
 
 /* INVALID unless the text is [USER@]HOST of characters that neither ssh nor a ProxyCommand
  * interprets. */
-NODISCARD struct status ssh_destination_check(const char *destination, struct errmsg *msg);
+struct status ssh_destination_check(const char *destination, struct errmsg *msg);
 
 /* The destination without its user. */
 const char *ssh_host_of(const char *destination);
@@ -31,14 +31,13 @@ void ssh_target_find(const char *destination, struct ssh_target *out);
 void ssh_command(const char *script, const char *const *args, struct buffer *out);
 
 /* As child_start. */
-NODISCARD struct status ssh_start(struct child *c, const char *destination, const char *script,
-                                  const char *const *args, int input, struct errmsg *msg);
+struct status ssh_start(struct child *c, const char *destination, const char *script,
+                        const char *const *args, int input, struct errmsg *msg);
 
 /* What the script wrote, without what login scripts wrote before; lives as long as the child. */
 const char *ssh_output(const struct child *c);
 
 /* The outcome of a child that has ended. UNAVAILABLE: ssh failed; FAILED: sudo or the script. */
-NODISCARD struct status ssh_outcome(const struct child *c, const char *destination,
-                                    struct errmsg *msg);
+struct status ssh_outcome(const struct child *c, const char *destination, struct errmsg *msg);
 
 #endif

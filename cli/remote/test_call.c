@@ -48,7 +48,7 @@ static struct status deploy_and_call(struct cluster_view *v, const char *directo
 static void function_delete(struct cluster_view *v)
 {
     const struct admin action = {.action = "function.delete", .name = TEST_NAME};
-    (void)status_is_ok(cluster_view_act(v, &action, NULL, NULL));
+    status_ignore(cluster_view_act(v, &action, NULL, NULL));
 }
 
 /* node NULL: anywhere. */
@@ -89,7 +89,7 @@ static struct status run_in(struct cluster_view *v, const char *directory, const
         (void)unlink(code);
     }
     if (pinned != NULL) {
-        (void)status_is_ok(label_set(v, node, ""));
+        status_ignore(label_set(v, node, ""));
     }
     return s;
 }

@@ -10,7 +10,7 @@
  * version without node labels places it anywhere. python: a Python function follows. Prints a line
  * of progress; for a user who may not deploy or call the function, that line is a warning and the
  * result is OK. The same holds for a node that is reserved for a namespace other than default. */
-NODISCARD struct status test_call_run(struct cluster_view *v, const char *node, bool python,
-                                      struct errmsg *msg);
+struct status test_call_run(struct cluster_view *v, const char *node, bool python,
+                            struct errmsg *msg);
 
 #endif

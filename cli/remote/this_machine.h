@@ -18,6 +18,6 @@ void this_machine_claim(void);
 
 /* Makes `sudo -n` work for children that share the terminal; sudo asks for a password there if it
  * must. DENIED. */
-NODISCARD struct status this_machine_sudo(struct errmsg *msg);
+struct status this_machine_sudo(struct errmsg *msg);
 
 #endif

@@ -31,18 +31,18 @@ struct up_plan {
 };
 
 /* Joins examined hosts that are one machine. INVALID when that gives it a role twice. */
-NODISCARD struct status up_plan_merge(struct remote_hosts *hosts, struct errmsg *msg);
+struct status up_plan_merge(struct remote_hosts *hosts, struct errmsg *msg);
 
 /* Bootstraps only when nothing suggests that the cluster has existed, or for a restore onto hosts
  * without a log. CONFLICT otherwise, with what to do. */
-NODISCARD struct status up_plan_start(const struct remote_hosts *hosts, const struct up_known *k,
-                                      struct up_plan *out, struct errmsg *msg);
+struct status up_plan_start(const struct remote_hosts *hosts, const struct up_known *k,
+                            struct up_plan *out, struct errmsg *msg);
 
 /* Checks that the host can take its roles, and sets its action. A role that is configured keeps its
  * name. */
-NODISCARD struct status up_plan_host(struct remote_host *h, const struct up_plan *plan,
-                                     const struct up_known *k, const struct package_set *p,
-                                     struct errmsg *msg);
+struct status up_plan_host(struct remote_host *h, const struct up_plan *plan,
+                           const struct up_known *k, const struct package_set *p,
+                           struct errmsg *msg);
 
 /* Whether all certificates of that name are revoked. revoked may be NULL. */
 bool up_plan_is_revoked(const struct records *revoked, const char *role, const char *name);

@@ -9,7 +9,7 @@
 #include "cli/remote/up_steps.h"
 
 /* Sets the removal and the action of each marked host, from the survey. Changes nothing. */
-NODISCARD struct status up_removal_plan(struct up *u, struct errmsg *msg);
+struct status up_removal_plan(struct up *u, struct errmsg *msg);
 /* The dead hosts go before new hosts join, and the others afterwards. Prints failures, and is false
  * then. */
 bool up_removal_run(struct up *u, bool dead);

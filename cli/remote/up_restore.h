@@ -7,9 +7,9 @@
 #include "cli/remote/up_steps.h"
 
 /* Before anything is changed: INVALID when the options do not say where the backup is. */
-NODISCARD struct status up_restore_check(const struct up *u, struct errmsg *msg);
+struct status up_restore_check(const struct up *u, struct errmsg *msg);
 
 /* Sets the schedule of --backups, and restores --restore unless the cluster has functions. */
-NODISCARD struct status up_restore_run(struct up *u, struct errmsg *msg);
+struct status up_restore_run(struct up *u, struct errmsg *msg);
 
 #endif

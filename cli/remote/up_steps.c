@@ -316,7 +316,7 @@ static void former_gateway_forget(struct up *u, const struct remote_host *h)
                                  .args_count = 1};
     struct errmsg ignored = {.text = ""};
     if (former[0] != '\0' && strcmp(former, h->role_names[HOST_WEB]) != 0) {
-        (void)status_is_ok(cluster_view_act(&u->view, &forget, NULL, &ignored));
+        status_ignore(cluster_view_act(&u->view, &forget, NULL, &ignored));
     }
 }
 

@@ -30,9 +30,8 @@ void upgrade_plan_make(struct remote_hosts *hosts, const struct records *members
 
 /* UNSUPPORTED when the packages' schedulers cannot read the cluster's version, or when that version
  * or a daemon is from before VERSION_OLDEST. msg then names the ways to upgrade. */
-NODISCARD struct status upgrade_plan_check(const struct remote_hosts *hosts,
-                                           const struct records *members,
-                                           const struct records *nodes, const struct package_set *p,
-                                           struct errmsg *msg);
+struct status upgrade_plan_check(const struct remote_hosts *hosts, const struct records *members,
+                                 const struct records *nodes, const struct package_set *p,
+                                 struct errmsg *msg);
 
 #endif

@@ -371,7 +371,7 @@ int upgrade_steps_restart(struct upgrade *u)
     int code = CLI_DONE;
     if (cluster_view_nodes(u->view, &a, &nodes, &code)) {
         health_ask(&health, u->view->link.client, HEALTH_ASK_MS, 0);
-        (void)status_is_ok(rolling_share_parse("", "10%", nodes.rows_count, &u->parallel, &msg));
+        status_ignore(rolling_share_parse("", "10%", nodes.rows_count, &u->parallel, &msg));
         upgrade_plan_make(&u->hosts, &health.rows, &nodes, u->version);
         health_close(&health);
         code = upgrade_steps_run(u) == NULL ? CLI_DONE : CLI_FAILED;

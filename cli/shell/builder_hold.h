@@ -24,9 +24,8 @@ struct builder_hold {
 
 /* Has the leader create or update the function, and waits for an instance. TIMEOUT after wait_ms,
  * CANCELED after a signal, and the leader's refusals. After a failure there is nothing to close. */
-NODISCARD struct status builder_hold_open(struct builder_hold *h, struct client *c,
-                                          const char *function, uint64_t wait_ms,
-                                          struct errmsg *msg);
+struct status builder_hold_open(struct builder_hold *h, struct client *c, const char *function,
+                                uint64_t wait_ms, struct errmsg *msg);
 
 struct builder_order {
     const char *function;
@@ -36,11 +35,11 @@ struct builder_order {
 };
 
 /* As builder_hold_open. */
-NODISCARD struct status builder_hold_order(struct builder_hold *h, struct client *c,
-                                           const struct builder_order *order, struct errmsg *msg);
+struct status builder_hold_order(struct builder_hold *h, struct client *c,
+                                 const struct builder_order *order, struct errmsg *msg);
 /* Sends a request that is safe to repeat. `detail`, which may be NULL, gets that of the reply. */
-NODISCARD struct status builder_hold_ask(struct client *c, const struct message *m,
-                                         struct name *detail, struct errmsg *msg);
+struct status builder_hold_ask(struct client *c, const struct message *m, struct name *detail,
+                               struct errmsg *msg);
 
 struct builder_command {
     struct exec_words arg, env;
@@ -56,11 +55,10 @@ struct builder_command {
 };
 
 /* Runs the command to its end, and gives its exit code. NOT_FOUND: the instance has ended. */
-NODISCARD struct status builder_hold_run(struct builder_hold *h, const struct builder_command *k,
-                                         int *code, struct errmsg *msg);
+struct status builder_hold_run(struct builder_hold *h, const struct builder_command *k, int *code,
+                               struct errmsg *msg);
 /* Reads BUILDER_RESULT_FILE. The caller releases *out, which is NULL if there is no such file. */
-NODISCARD struct status builder_hold_result(struct builder_hold *h, json_t **out,
-                                            struct errmsg *msg);
+struct status builder_hold_result(struct builder_hold *h, json_t **out, struct errmsg *msg);
 /* Whether a signal has come while a hold was open. */
 bool builder_hold_interrupted(void);
 /* Safe on zeros and twice. */

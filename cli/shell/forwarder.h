@@ -29,10 +29,10 @@ struct forwarder {
 };
 
 /* From now on signals wait for the thread, so that none leaves a sandbox behind. */
-NODISCARD struct status forwarder_catch(struct errmsg *msg);
+struct status forwarder_catch(struct errmsg *msg);
 /* After forwarder_catch. The members before the private ones are set, and the sandbox has its
  * hold. */
-NODISCARD struct status forwarder_start(struct forwarder *f, struct errmsg *msg);
+struct status forwarder_start(struct forwarder *f, struct errmsg *msg);
 /* With a terminal on both sides, the local one passes on every key from now on. */
 void forwarder_attach(void);
 /* Waits for the thread, which restores the terminal. */

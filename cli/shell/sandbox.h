@@ -21,13 +21,13 @@ struct sandbox {
 };
 
 /* Spawns the hold, and sets s->hold. */
-NODISCARD struct status sandbox_create(struct sandbox *s, struct client *c, struct errmsg *msg);
+struct status sandbox_create(struct sandbox *s, struct client *c, struct errmsg *msg);
 /* Waits for the instance, and sets s->instance. Standard error gets the reason of a long wait. */
-NODISCARD struct status sandbox_await(struct sandbox *s, struct client *c, struct errmsg *msg);
+struct status sandbox_await(struct sandbox *s, struct client *c, struct errmsg *msg);
 /* Waits for your sandbox s->hold, and sets s->instance, and s->function to `function`. It never
  * creates one. NOT_FOUND; FAILED: it has ended. */
-NODISCARD struct status sandbox_attach(struct sandbox *s, struct client *c, struct name *function,
-                                       struct errmsg *msg);
+struct status sandbox_attach(struct sandbox *s, struct client *c, struct name *function,
+                             struct errmsg *msg);
 
 struct sandbox_exchange {
     struct exec_message request, response;
@@ -37,8 +37,8 @@ struct sandbox_exchange {
 
 /* Sends the request. Standard error gets a notice that the sandbox is about to end.
  * NOT_FOUND: the sandbox has ended. UNAVAILABLE: the patience is over. */
-NODISCARD struct status sandbox_ask(const struct sandbox *s, struct client *c,
-                                    struct sandbox_exchange *x, struct errmsg *msg);
+struct status sandbox_ask(const struct sandbox *s, struct client *c, struct sandbox_exchange *x,
+                          struct errmsg *msg);
 /* Cancels the hold. If that fails, sandbox.idle ends it. */
 void sandbox_end(const struct sandbox *s, struct client *c);
 

@@ -18,8 +18,7 @@ struct cluster_report {
 
 /* Adds the files, or their gaps, to the bundle. c may be NULL. Fails only if the bundle cannot be
  * written. user: of ssh; may be NULL. The caller closes r->hosts, also after a failure. */
-NODISCARD struct status cluster_report_write(struct cluster_report *r, struct bundle *b,
-                                             struct client *c, const char *user,
-                                             struct errmsg *msg);
+struct status cluster_report_write(struct cluster_report *r, struct bundle *b, struct client *c,
+                                   const char *user, struct errmsg *msg);
 
 #endif

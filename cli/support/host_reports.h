@@ -13,10 +13,9 @@ enum { HOST_REPORTS_LOG_BYTES_MAX = 4 << 20 }; /* the end of a longer log is kep
 
 /* Visits the hosts over ssh, several at once, for at most timeout_ms in all. The logs begin at
  * b->since_ms. SIGINT, SIGTERM and SIGHUP end the visits as the timeout does. */
-NODISCARD struct status host_reports_write(struct bundle *b, const struct remote_hosts *hosts,
-                                           uint64_t timeout_ms, struct errmsg *msg);
+struct status host_reports_write(struct bundle *b, const struct remote_hosts *hosts,
+                                 uint64_t timeout_ms, struct errmsg *msg);
 /* Reads the logs of a development cluster's daemons. */
-NODISCARD struct status host_reports_write_dev(struct bundle *b, const struct dev *d,
-                                               struct errmsg *msg);
+struct status host_reports_write_dev(struct bundle *b, const struct dev *d, struct errmsg *msg);
 
 #endif

@@ -8,13 +8,12 @@
 #include "cli/evidence/bundle.h"
 
 /* Changes the rows, whose texts then lie in the arena. */
-NODISCARD struct status support_files_answer(struct bundle *b, size_t source,
-                                             struct records *answer, struct arena *a,
-                                             struct errmsg *msg);
-NODISCARD struct status support_files_text(struct bundle *b, size_t source, struct bytes text,
-                                           struct errmsg *msg);
-NODISCARD struct status support_files_log(struct bundle *b, size_t source, struct bytes lines,
-                                          struct errmsg *msg);
+struct status support_files_answer(struct bundle *b, size_t source, struct records *answer,
+                                   struct arena *a, struct errmsg *msg);
+struct status support_files_text(struct bundle *b, size_t source, struct bytes text,
+                                 struct errmsg *msg);
+struct status support_files_log(struct bundle *b, size_t source, struct bytes lines,
+                                struct errmsg *msg);
 void support_files_missing(struct bundle *b, size_t source, const char *why);
 
 #endif

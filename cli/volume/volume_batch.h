@@ -24,10 +24,10 @@ struct volume_batch {
 
 /* Adds the request, after a flush if the batch is full. expected: the bytes of a file that its
  * answer will bring. INVALID for a path that is not UTF-8. */
-NODISCARD struct status volume_batch_add(struct volume_batch *b, struct volume_request request,
-                                         size_t expected);
+struct status volume_batch_add(struct volume_batch *b, struct volume_request request,
+                               size_t expected);
 /* Returns when every request has been answered. The message names the path. */
-NODISCARD struct status volume_batch_flush(struct volume_batch *b);
+struct status volume_batch_flush(struct volume_batch *b);
 void volume_batch_close(struct volume_batch *b);
 
 #endif

@@ -21,9 +21,7 @@ struct volume_copy {
 };
 
 /* local may be "-". remote is VOLUME/PATH. The message names the file. */
-NODISCARD struct status volume_copy_put(struct volume_copy *c, const char *local,
-                                        const char *remote);
-NODISCARD struct status volume_copy_get(struct volume_copy *c, const char *remote,
-                                        const char *local);
+struct status volume_copy_put(struct volume_copy *c, const char *local, const char *remote);
+struct status volume_copy_get(struct volume_copy *c, const char *remote, const char *local);
 
 #endif

@@ -59,13 +59,13 @@ struct volume_request {
 
 /* The caller releases *out, which may be NULL. An error of the filesystem becomes its status, and
  * msg gets its text without the path. CANCELED after a signal. */
-NODISCARD struct status volume_tool_ask(struct volume_tool *t, struct volume_request request,
-                                        json_t **out, struct errmsg *msg);
+struct status volume_tool_ask(struct volume_tool *t, struct volume_request request, json_t **out,
+                              struct errmsg *msg);
 /* Gives all entries of a directory, as an array that the caller releases. */
-NODISCARD struct status volume_tool_list(struct volume_tool *t, const char *path, json_t **out,
-                                         struct errmsg *msg);
+struct status volume_tool_list(struct volume_tool *t, const char *path, json_t **out,
+                               struct errmsg *msg);
 /* The error of one answer in a batch, as volume_tool_ask returns it. */
-NODISCARD struct status volume_answer_status(const json_t *answer, struct errmsg *msg);
+struct status volume_answer_status(const json_t *answer, struct errmsg *msg);
 /* A text field of an answer; empty if there is none. */
 const char *volume_text(const json_t *answer, const char *key);
 uint64_t volume_number(const json_t *answer, const char *key);

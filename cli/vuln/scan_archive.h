@@ -10,8 +10,7 @@
 #include "common/buffer.h"
 
 /* inventory: a checked text. UNSUPPORTED without libarchive, IO, NOMEM. */
-NODISCARD struct status scan_archive_write(struct bytes inventory,
-                                           const struct architecture *architecture, int fd,
-                                           struct errmsg *msg);
+struct status scan_archive_write(struct bytes inventory, const struct architecture *architecture,
+                                 int fd, struct errmsg *msg);
 
 #endif

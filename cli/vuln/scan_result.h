@@ -16,8 +16,8 @@ struct exploited_list {
 };
 
 /* INVALID, LIMIT, NOMEM. *out is written only on success. */
-NODISCARD struct status exploited_list_parse(struct bytes json, struct exploited_list *out,
-                                             struct errmsg *msg);
+struct status exploited_list_parse(struct bytes json, struct exploited_list *out,
+                                   struct errmsg *msg);
 void exploited_list_close(struct exploited_list *l);
 
 /* A match has the same ID and package from each scanner: its CVE number if it has exactly one, and
@@ -32,9 +32,9 @@ struct scan_result {
 
 /* inventory: the checked text that was scanned. INVALID for what is not a whole report of a known
  * scanner, LIMIT, NOMEM. *out is written only on success. */
-NODISCARD struct status scan_result_parse(struct bytes json, struct bytes inventory,
-                                          const struct exploited_list *exploited,
-                                          struct scan_result *out, struct errmsg *msg);
+struct status scan_result_parse(struct bytes json, struct bytes inventory,
+                                const struct exploited_list *exploited, struct scan_result *out,
+                                struct errmsg *msg);
 void scan_result_close(struct scan_result *r);
 
 #endif

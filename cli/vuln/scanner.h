@@ -17,7 +17,7 @@ struct scanner {
 
 /* FAILED, TIMEOUT, or what starting the scanner or reading its report fails with. *out is written
  * only on success. */
-NODISCARD struct status scanner_run(const struct scanner *s, struct bytes inventory,
-                                    struct scan_result *out, struct errmsg *msg);
+struct status scanner_run(const struct scanner *s, struct bytes inventory, struct scan_result *out,
+                          struct errmsg *msg);
 
 #endif

@@ -27,12 +27,11 @@ struct audit_head {
 };
 
 /* Appends the text, without a newline or a NUL. INVALID for a key that cannot sign, NOMEM. */
-NODISCARD struct status audit_head_sign(const struct audit_head *h, const char *cert_pem,
-                                        const char *key_pem, struct buffer *out,
-                                        struct errmsg *msg);
+struct status audit_head_sign(const struct audit_head *h, const char *cert_pem, const char *key_pem,
+                              struct buffer *out, struct errmsg *msg);
 /* Reads a text. CORRUPT: it is none, or no scheduler signed it for whom a CA of ca_pem vouched at
  * its time. NOMEM. */
-NODISCARD struct status audit_head_check(struct bytes text, const char *ca_pem,
-                                         struct audit_head *out, struct errmsg *msg);
+struct status audit_head_check(struct bytes text, const char *ca_pem, struct audit_head *out,
+                               struct errmsg *msg);
 
 #endif

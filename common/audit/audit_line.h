@@ -32,8 +32,7 @@ struct audit_line {
 
 /* Appends the line and a newline. A byte of a text that is not printable ASCII becomes '?'. NOMEM;
  * nothing is changed then. */
-NODISCARD struct status audit_line_put(const struct audit_line *l, struct buffer *out,
-                                       struct digest *head);
+struct status audit_line_put(const struct audit_line *l, struct buffer *out, struct digest *head);
 
 /* Records that follow each other. All zeros: none. */
 struct audit_span {
@@ -43,14 +42,12 @@ struct audit_span {
 };
 
 /* Reads one line, without its newline. CORRUPT, NOMEM. */
-NODISCARD struct status audit_line_read(struct bytes line, struct audit_span *out,
-                                        struct errmsg *msg);
+struct status audit_line_read(struct bytes line, struct audit_span *out, struct errmsg *msg);
 /* Adds what follows. CORRUPT, naming the record, where it does not; s is unchanged then. */
-NODISCARD struct status audit_span_add(struct audit_span *s, const struct audit_span *next,
-                                       struct errmsg *msg);
+struct status audit_span_add(struct audit_span *s, const struct audit_span *next,
+                             struct errmsg *msg);
 /* Reads a segment: one whole line or more that follow each other, AUDIT_SEGMENT_BYTES_MAX at most.
  * CORRUPT, NOMEM. */
-NODISCARD struct status audit_span_read(struct bytes lines, struct audit_span *out,
-                                        struct errmsg *msg);
+struct status audit_span_read(struct bytes lines, struct audit_span *out, struct errmsg *msg);
 
 #endif

@@ -16,14 +16,12 @@ struct audit_verdict {
 
 /* Whether a head that has passed audit_head_check can end an export that must reach until_ms; 0:
  * any time. CORRUPT, with the reason. */
-NODISCARD struct status audit_verify_end(const struct audit_head *own, uint64_t until_ms,
-                                         struct errmsg *msg);
+struct status audit_verify_end(const struct audit_head *own, uint64_t until_ms, struct errmsg *msg);
 
 /* own: the export's head, which says where the records begin and end. others: heads from elsewhere;
  * they are sorted here. All heads have passed audit_head_check. CORRUPT, with the line and what is
  * wrong; IO, NOMEM. */
-NODISCARD struct status audit_verify(FILE *records, const struct audit_head *own,
-                                     struct audit_head *others, size_t count,
-                                     struct audit_verdict *out, struct errmsg *msg);
+struct status audit_verify(FILE *records, const struct audit_head *own, struct audit_head *others,
+                           size_t count, struct audit_verdict *out, struct errmsg *msg);
 
 #endif

@@ -319,68 +319,66 @@ struct context_config {
 /* Each reads and checks the whole file. *out is heap, ended by its close function. NOT_FOUND,
  * DENIED, IO, INVALID, LIMIT, NOMEM; the message names file, line and key. The parse functions take
  * the text from memory; name stands for the file. */
-NODISCARD struct status scheduler_config_load(const char *path, struct scheduler_config **out,
-                                              struct errmsg *msg);
-NODISCARD struct status scheduler_config_parse(const char *name, struct bytes text,
-                                               struct scheduler_config **out, struct errmsg *msg);
+struct status scheduler_config_load(const char *path, struct scheduler_config **out,
+                                    struct errmsg *msg);
+struct status scheduler_config_parse(const char *name, struct bytes text,
+                                     struct scheduler_config **out, struct errmsg *msg);
 void scheduler_config_close(struct scheduler_config *c); /* frees c; NULL is fine */
 
-NODISCARD struct status agent_config_load(const char *path, struct agent_config **out,
-                                          struct errmsg *msg);
-NODISCARD struct status agent_config_parse(const char *name, struct bytes text,
-                                           struct agent_config **out, struct errmsg *msg);
+struct status agent_config_load(const char *path, struct agent_config **out, struct errmsg *msg);
+struct status agent_config_parse(const char *name, struct bytes text, struct agent_config **out,
+                                 struct errmsg *msg);
 /* Loads the file of a host that may not have joined: no key is required, so `data` and others may
  * be NULL. path NULL: the defaults. */
-NODISCARD struct status agent_config_load_unjoined(const char *path, struct agent_config **out,
-                                                   struct errmsg *msg);
+struct status agent_config_load_unjoined(const char *path, struct agent_config **out,
+                                         struct errmsg *msg);
 void agent_config_close(struct agent_config *c);
 
-NODISCARD struct status context_config_load(const char *path, struct context_config **out,
-                                            struct errmsg *msg);
-NODISCARD struct status context_config_parse(const char *name, struct bytes text,
-                                             struct context_config **out, struct errmsg *msg);
+struct status context_config_load(const char *path, struct context_config **out,
+                                  struct errmsg *msg);
+struct status context_config_parse(const char *name, struct bytes text, struct context_config **out,
+                                   struct errmsg *msg);
 /* An empty one, to put contexts into. NULL when out of memory. */
 struct context_config *context_config_new(void);
 void context_config_close(struct context_config *c);
 
 /* The context of that name; name NULL: the current one, or the only one. NOT_FOUND with a message
  * that says what there is. */
-NODISCARD struct status context_find(const struct context_config *c, const char *name,
-                                     const struct context **out, struct errmsg *msg);
+struct status context_find(const struct context_config *c, const char *name,
+                           const struct context **out, struct errmsg *msg);
 /* Inserts a copy of the context or replaces the one of that name, and makes it the current one when
  * current is set. INVALID, LIMIT, NOMEM; unchanged then. */
-NODISCARD struct status context_put(struct context_config *c, const struct context *context,
-                                    bool current, struct errmsg *msg);
+struct status context_put(struct context_config *c, const struct context *context, bool current,
+                          struct errmsg *msg);
 /* NOT_FOUND. When it was the current one, none is. */
-NODISCARD struct status context_remove(struct context_config *c, const char *name);
+struct status context_remove(struct context_config *c, const char *name);
 /* Writes the file atomically (temporary file beside it, fsync, rename), mode 0600. */
-NODISCARD struct status context_config_save(const struct context_config *c, const char *path,
-                                            struct errmsg *msg);
+struct status context_config_save(const struct context_config *c, const char *path,
+                                  struct errmsg *msg);
 
 /* Are the texts of a backup section what they must be (config_backup.c)? The message does not name
  * the key. */
-NODISCARD struct status backup_to_check(const char *text, struct errmsg *msg);
-NODISCARD struct status backup_endpoint_check(const char *text, struct errmsg *msg);
-NODISCARD struct status backup_region_check(const char *text, struct errmsg *msg);
+struct status backup_to_check(const char *text, struct errmsg *msg);
+struct status backup_endpoint_check(const char *text, struct errmsg *msg);
+struct status backup_region_check(const char *text, struct errmsg *msg);
 /* Checks a whole schedule, and names the field that is wrong. INVALID. */
-NODISCARD struct status config_backup_check(const struct config_backup *b, struct errmsg *msg);
+struct status config_backup_check(const struct config_backup *b, struct errmsg *msg);
 bool config_backup_is_folder(const struct config_backup *b);
 /* Wipes the credentials. Safe on zeros. */
 void config_backup_close(struct config_backup *b);
 
 /* The values of a network section (config_network.c). INVALID; the message does not name the
  * key. */
-NODISCARD struct status network_range_parse(const char *text, bool v6, struct ip_range *out,
-                                            struct errmsg *msg);
-NODISCARD struct status network_resolver_parse(const char *text, struct ip_range *out,
-                                               struct errmsg *msg);
+struct status network_range_parse(const char *text, bool v6, struct ip_range *out,
+                                  struct errmsg *msg);
+struct status network_resolver_parse(const char *text, struct ip_range *out, struct errmsg *msg);
 /* What is wrong with advertise; NULL: nothing. */
 const char *agent_advertise_fault(const struct agent_config *c);
 
 /* Is text HOST:PORT with a port of at least port_min? The message does not name the key. */
-NODISCARD struct status address_check(const char *text, uint16_t port_min, struct errmsg *msg);
+struct status address_check(const char *text, uint16_t port_min, struct errmsg *msg);
 /* Is text an absolute path of at most CONFIG_PATH_BYTES_MAX? */
-NODISCARD struct status path_check(const char *text, struct errmsg *msg);
+struct status path_check(const char *text, struct errmsg *msg);
 
 /* Whether an address to listen on means all addresses of the machine. */
 bool config_address_is_any(const char *address);

@@ -16,11 +16,10 @@ struct config_edit;
 
 /* Reads the file; one that is not there is an empty one. INVALID for a text that is not one key
  * after the other, each on a line of its own; and errors of yamldoc_open. */
-NODISCARD struct status config_edit_open(struct config_edit **out, const char *path,
-                                         struct errmsg *msg);
+struct status config_edit_open(struct config_edit **out, const char *path, struct errmsg *msg);
 /* The same for another host's file, which config_edit_write must not get. */
-NODISCARD struct status config_edit_parse(struct config_edit **out, const char *name,
-                                          struct bytes text, struct errmsg *msg);
+struct status config_edit_parse(struct config_edit **out, const char *name, struct bytes text,
+                                struct errmsg *msg);
 /* The text as it is now. Borrowed until the next change. */
 const struct yamldoc *config_edit_doc(const struct config_edit *e);
 void config_edit_close(struct config_edit *e);
@@ -31,12 +30,12 @@ const char *config_edit_get(const struct config_edit *e, const char *path);
 
 /* Gives a key at the top its value, a YAML text on one line; nothing changes when it has that value
  * already, in whatever order lists are. INVALID, NOMEM. */
-NODISCARD struct status config_edit_put(struct config_edit *e, const char *key, const char *value,
-                                        struct errmsg *msg);
+struct status config_edit_put(struct config_edit *e, const char *key, const char *value,
+                              struct errmsg *msg);
 
 /* Puts each key of the mapping. Mappings are merged, and all other values are replaced. */
-NODISCARD struct status config_edit_merge(struct config_edit *e, const struct yamlnode *map,
-                                          struct errmsg *msg);
+struct status config_edit_merge(struct config_edit *e, const struct yamlnode *map,
+                                struct errmsg *msg);
 
 bool config_edit_changed(const struct config_edit *e);
 /* The keys at the top that have changed, with commas. */
@@ -44,7 +43,7 @@ struct bytes config_edit_changed_keys(const struct config_edit *e);
 
 /* Writes the file whole or not at all; one that was there keeps its owner and mode. Nothing is
  * written when nothing has changed. DENIED, IO and others of errno. */
-NODISCARD struct status config_edit_write(const struct config_edit *e, struct errmsg *msg);
+struct status config_edit_write(const struct config_edit *e, struct errmsg *msg);
 
 /* Prints what became of a file that was there, on one line: "kept FILE; changed: cert, key".
  * Nothing for a new one. */

@@ -98,9 +98,9 @@ enum { CONFIG_DRILL_ALLOW_MAX = 32 };
 /* clang-format on */
 
 /* config_values.c has the checks and words of those rows. */
-NODISCARD struct status config_address_check(const char *text, struct errmsg *msg);
-NODISCARD struct status config_listen_check(const char *text, struct errmsg *msg);
-NODISCARD struct status config_fault_parse(const struct yamlnode *n, void *set, struct errmsg *msg);
+struct status config_address_check(const char *text, struct errmsg *msg);
+struct status config_listen_check(const char *text, struct errmsg *msg);
+struct status config_fault_parse(const struct yamlnode *n, void *set, struct errmsg *msg);
 extern const char *const config_log_levels[], *const config_log_formats[];
 /* The default limit of the store in data/store, which need not exist yet. */
 uint64_t config_disk_limit(const char *data, const char *store, uint64_t bytes_min);
@@ -121,8 +121,8 @@ extern const struct config_table scheduler_config_table, agent_config_table, web
 
 /* Loads a document into a new record, and closes the document. `out` is the address of a pointer to
  * the table's struct. INVALID, LIMIT, NOMEM; the message names file, line and key. */
-NODISCARD struct status config_table_take(const struct config_table *t, struct yamldoc *d,
-                                          void *out, struct errmsg *msg);
+struct status config_table_take(const struct config_table *t, struct yamldoc *d, void *out,
+                                struct errmsg *msg);
 /* Frees a record and its members. The record may be NULL. */
 void config_table_free(const struct config_table *t, void *record);
 /* Frees the members of a record. */
@@ -133,11 +133,11 @@ void config_warn_without_value(const struct yamldoc *d, const char *const *paths
 /* Whether any key of a mapping has a value. The mapping may be NULL. */
 bool config_has_values(const struct yamlnode *map);
 /* Sets *member to a copy of the text, unless it is set. NOMEM. */
-NODISCARD struct status config_text_default(char **member, const char *text);
+struct status config_text_default(char **member, const char *text);
 
 /* config_directories.c has the section `directories` of agent.yaml. */
 extern const struct config_key config_directory_keys[];
-NODISCARD struct status config_directories_finish(const struct yamldoc *d, struct agent_config *c,
-                                                  struct errmsg *msg);
+struct status config_directories_finish(const struct yamldoc *d, struct agent_config *c,
+                                        struct errmsg *msg);
 
 #endif

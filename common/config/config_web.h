@@ -49,10 +49,9 @@ struct web_config {
     struct config_log log;
 };
 
-NODISCARD struct status web_config_load(const char *path, struct web_config **out,
-                                        struct errmsg *msg);
-NODISCARD struct status web_config_parse(const char *name, struct bytes text,
-                                         struct web_config **out, struct errmsg *msg);
+struct status web_config_load(const char *path, struct web_config **out, struct errmsg *msg);
+struct status web_config_parse(const char *name, struct bytes text, struct web_config **out,
+                               struct errmsg *msg);
 void web_config_close(struct web_config *c); /* frees c; NULL is fine */
 
 #endif

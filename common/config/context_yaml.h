@@ -8,6 +8,6 @@
 
 /* Appends the contexts as YAML. LIMIT if the text is too long to be loaded, INVALID if a value is
  * not UTF-8, NOMEM; *out is unchanged then. */
-NODISCARD struct status context_yaml_write(const struct context_config *c, struct buffer *out);
+struct status context_yaml_write(const struct context_config *c, struct buffer *out);
 
 #endif

@@ -81,7 +81,7 @@ struct archive_functions {
 extern struct archive_functions archive_functions;
 
 /* Before any of them is called. UNSUPPORTED: the library is not installed. */
-NODISCARD struct status archive_load(struct errmsg *msg);
+struct status archive_load(struct errmsg *msg);
 
 #ifndef ARCHIVE_LIB_PLAIN
 #define archive_entry_filetype archive_functions.archive_entry_filetype

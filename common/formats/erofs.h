@@ -31,21 +31,20 @@ struct erofs_inode {
 };
 
 /* Borrows fd and msg; there is nothing to close. */
-NODISCARD struct status erofs_open(struct erofs *e, int fd, struct erofs_inode *root,
-                                   struct errmsg *msg);
-NODISCARD struct status erofs_corrupt(const struct erofs *e, const char *what);
+struct status erofs_open(struct erofs *e, int fd, struct erofs_inode *root, struct errmsg *msg);
+struct status erofs_corrupt(const struct erofs *e, const char *what);
 
-NODISCARD struct status erofs_content_read(const struct erofs *e, const struct erofs_inode *n,
-                                           uint64_t at, uint8_t *out, size_t size);
+struct status erofs_content_read(const struct erofs *e, const struct erofs_inode *n, uint64_t at,
+                                 uint8_t *out, size_t size);
 
 typedef struct status (*erofs_visit)(void *data, const char *name, const struct erofs_inode *n);
 /* Visits each entry except "." and "..", until a visit fails. A name has no slash. Also NOMEM. */
-NODISCARD struct status erofs_list(const struct erofs *e, const struct erofs_inode *directory,
-                                   erofs_visit visit, void *data);
+struct status erofs_list(const struct erofs *e, const struct erofs_inode *directory,
+                         erofs_visit visit, void *data);
 
 /* Overwrites an inode's owner and permission bits. The superblock must have no checksum, since a
  * checksum covers the first inodes. */
-NODISCARD struct status erofs_owner_write(const struct erofs *e, const struct erofs_inode *n,
-                                          uint16_t uid, uint16_t gid, mode_t permissions);
+struct status erofs_owner_write(const struct erofs *e, const struct erofs_inode *n, uint16_t uid,
+                                uint16_t gid, mode_t permissions);
 
 #endif

@@ -53,15 +53,14 @@ uint64_t layer_image_place(uint64_t *end, uint64_t bytes);
 
 /* Writes everything but the files' contents, and sets the size of the file. CORRUPT: the listing
  * breaks a rule; IO, NOMEM. */
-NODISCARD struct status layer_image_write(int fd, const struct layer_listing *listing,
-                                          struct errmsg *msg);
+struct status layer_image_write(int fd, const struct layer_listing *listing, struct errmsg *msg);
 
 /* Checks that the file begins with an image that layer_image_write could have written, and returns
  * the size of that image. CORRUPT, IO, NOMEM. */
-NODISCARD struct status layer_image_verify(int fd, uint64_t *bytes, struct errmsg *msg);
+struct status layer_image_verify(int fd, uint64_t *bytes, struct errmsg *msg);
 /* The same, and it fills an empty listing. The caller closes its buffers, also after a failure. */
-NODISCARD struct status layer_image_read(int fd, struct layer_listing *listing, uint64_t *bytes,
-                                         struct errmsg *msg);
+struct status layer_image_read(int fd, struct layer_listing *listing, uint64_t *bytes,
+                               struct errmsg *msg);
 /* Whether the file begins with the header of such an image. */
 bool layer_image_is(int fd);
 

@@ -7,10 +7,10 @@
 #include "common/formats/yamldoc.h"
 
 /* Appends the text, in quotes where it needs them. NOMEM. */
-NODISCARD struct status yaml_write_scalar(struct buffer *out, const char *text);
+struct status yaml_write_scalar(struct buffer *out, const char *text);
 /* Appends the value. Where both are mappings, the keys that only `base` has are kept; base may be
  * NULL. NOMEM. */
-NODISCARD struct status yaml_write_merged(struct buffer *out, const struct yamlnode *base,
-                                          const struct yamlnode *value);
+struct status yaml_write_merged(struct buffer *out, const struct yamlnode *base,
+                                const struct yamlnode *value);
 
 #endif

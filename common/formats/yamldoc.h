@@ -49,14 +49,13 @@ struct yamldoc_limits {
 };
 
 /* Reads a file. NOT_FOUND, DENIED, IO, LIMIT, INVALID, NOMEM; msg names the file. */
-NODISCARD struct status yamldoc_open(struct yamldoc **out, const char *path, struct errmsg *msg);
+struct status yamldoc_open(struct yamldoc **out, const char *path, struct errmsg *msg);
 /* The same from memory, which is copied; name stands for the file in messages. */
-NODISCARD struct status yamldoc_parse(struct yamldoc **out, const char *name, struct bytes text,
-                                      struct errmsg *msg);
+struct status yamldoc_parse(struct yamldoc **out, const char *name, struct bytes text,
+                            struct errmsg *msg);
 /* Like yamldoc_parse, with other limits, for the larger files that programs generate. */
-NODISCARD struct status yamldoc_parse_within(struct yamldoc **out, const char *name,
-                                             struct bytes text, struct yamldoc_limits limits,
-                                             struct errmsg *msg);
+struct status yamldoc_parse_within(struct yamldoc **out, const char *name, struct bytes text,
+                                   struct yamldoc_limits limits, struct errmsg *msg);
 void yamldoc_close(struct yamldoc *d);
 
 /* Reads true, yes, on, false, no or off, in any case: YAML tools write them all. Returns false for

@@ -21,8 +21,8 @@ void yamlkeys_add(struct yamlkeys *keys, const char *path, bool required);
 
 /* Refuses unknown keys, sections that are not mappings, and required keys that are present without
  * a value. INVALID. */
-NODISCARD struct status yamlkeys_check(const struct yamlkeys *keys, const struct yamldoc *d,
-                                       const struct yamlnode *map, struct errmsg *msg);
+struct status yamlkeys_check(const struct yamlkeys *keys, const struct yamldoc *d,
+                             const struct yamlnode *map, struct errmsg *msg);
 
 /* Returns the node at the first `size` bytes of a dotted path below map, or NULL. */
 const struct yamlnode *yamlkeys_find(const struct yamlnode *map, const char *path, size_t size);
@@ -31,7 +31,7 @@ const struct yamlnode *yamlkeys_value(const struct yamlnode *map, const char *pa
 
 /* Refuses a key that is present without a value. Use it where the default turns a protection off,
  * which a template's unset variable must not do silently. INVALID. */
-NODISCARD struct status yamlkeys_need_value(const struct yamldoc *d, const struct yamlnode *map,
-                                            const char *path, struct errmsg *msg);
+struct status yamlkeys_need_value(const struct yamldoc *d, const struct yamlnode *map,
+                                  const char *path, struct errmsg *msg);
 
 #endif

@@ -30,14 +30,13 @@ struct cron {
 
 /* Reads the whole of text. INVALID, quoting what is wrong; also for times that never come, such as
  * the 31st of February. *out is written only on success. */
-NODISCARD struct status cron_parse(const char *text, struct cron *out, struct errmsg *msg);
+struct status cron_parse(const char *text, struct cron *out, struct errmsg *msg);
 
 /* What people write, as cron_parse and every version of it read it: names in full (Monday), ranges
  * over the field's end (sat-sun, 22-2), ? for any day, @Daily, @every 1h30m, blanks and a comment
  * around. A text that needs none of this stays as it is. INVALID, too, for a step that the field
  * does not have. */
-NODISCARD struct status cron_write(const char *text, char out[CRON_TEXT_BYTES_MAX + 1],
-                                   struct errmsg *msg);
+struct status cron_write(const char *text, char out[CRON_TEXT_BYTES_MAX + 1], struct errmsg *msg);
 
 /* The first time after after_ms, both in Unix milliseconds; 0 when there is none before the year
  * 10000. The work is bounded. */

@@ -43,18 +43,17 @@ struct egress_rule {
 
 /* Reads the whole of text, RANGE as above. INVALID, with what is wrong; bits of the address beyond
  * the range are wrong. */
-NODISCARD struct status ip_range_parse(const char *text, struct ip_range *out, struct errmsg *msg);
+struct status ip_range_parse(const char *text, struct ip_range *out, struct errmsg *msg);
 /* "10.0.0.0/8", "2001:db8::/32": without brackets, as nft and people write it. */
 void ip_range_format(const struct ip_range *r, char out[IP_RANGE_BYTES]);
 bool ip_range_holds(const struct ip_range *outer, const struct ip_range *inner);
 
 /* Reads the whole of text. INVALID with what is wrong, also for a rule whose addresses are always
  * refused. */
-NODISCARD struct status egress_rule_parse(const char *text, struct egress_rule *out,
-                                          struct errmsg *msg);
+struct status egress_rule_parse(const char *text, struct egress_rule *out, struct errmsg *msg);
 /* For new rules: INVALID for one that no node would open, since names are asked of the configured
  * resolver alone. What is deployed with such a rule goes on. */
-NODISCARD struct status egress_rule_check_use(const struct egress_rule *r, struct errmsg *msg);
+struct status egress_rule_check_use(const struct egress_rule *r, struct errmsg *msg);
 /* The canonical text, which egress_rule_parse reads back as the same rule. */
 void egress_rule_format(const struct egress_rule *r, char out[EGRESS_RULE_BYTES]);
 

@@ -23,7 +23,7 @@ struct gpu_name {
 bool gpu_name_next(const char **at, struct gpu_name *out);
 
 /* Checks a value of the setting. INVALID. */
-NODISCARD struct status gpu_names_check(const char *setting, struct errmsg *msg);
+struct status gpu_names_check(const char *setting, struct errmsg *msg);
 
 struct gpu_names {
     const char *setting;
@@ -34,7 +34,7 @@ struct gpu_names {
 /* Maps a function's model, where empty means GPU_ANY. An entry for a name always applies, and the
  * entry "*" only if no alternative has an entry or is in the cluster. *out gets alternatives, or
  * GPU_ANY or GPU_NONE alone; it is empty if the setting changes nothing. LIMIT. */
-NODISCARD struct status gpu_names_map(const struct gpu_names *names, const char *model,
-                                      struct gpu_name *out, struct errmsg *msg);
+struct status gpu_names_map(const struct gpu_names *names, const char *model, struct gpu_name *out,
+                            struct errmsg *msg);
 
 #endif

@@ -35,15 +35,14 @@ extern const char ignore_defaults[];
 bool ignore_names_default(const char *pattern, size_t size);
 
 /* Starts with the rules that always count. NOMEM; *out is written only on success. */
-NODISCARD struct status ignore_open(struct ignore *out, struct errmsg *msg);
+struct status ignore_open(struct ignore *out, struct errmsg *msg);
 /* Adds the rules of the file in the directory `base`, a relative path that is empty at the top.
  * They apply to every path that is asked about until ignore_drop. INVALID, LIMIT, NOMEM; no rule is
  * added then. */
-NODISCARD struct status ignore_parse(struct ignore *i, const char *base, struct bytes text,
-                                     struct errmsg *msg);
+struct status ignore_parse(struct ignore *i, const char *base, struct bytes text,
+                           struct errmsg *msg);
 /* The same for the .skepignore of that open directory, which may have none. DENIED and IO, too. */
-NODISCARD struct status ignore_load(struct ignore *i, const char *base, int directory,
-                                    struct errmsg *msg);
+struct status ignore_load(struct ignore *i, const char *base, int directory, struct errmsg *msg);
 /* Keeps only the first `count` rules. */
 void ignore_drop(struct ignore *i, size_t count);
 /* Safe on zeros and twice. */

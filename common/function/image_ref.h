@@ -41,8 +41,7 @@ struct image_ref {
 };
 
 /* INVALID, LIMIT; the message says what is wrong with the text. */
-NODISCARD struct status image_ref_parse(const char *text, struct image_ref *out,
-                                        struct errmsg *msg);
+struct status image_ref_parse(const char *text, struct image_ref *out, struct errmsg *msg);
 /* NAME@sha256:DIGEST */
 void image_ref_format(const char *name, const struct digest *digest, char out[IMAGE_REF_BYTES]);
 

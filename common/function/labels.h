@@ -16,19 +16,18 @@ struct text_pair {
 
 /* Adds a copy of the pair, keeping the list sorted by key. EXISTS for a key that is there, NOMEM;
  * unchanged then. */
-NODISCARD struct status text_pairs_put(struct text_pair **pairs, size_t *count, const char *key,
-                                       const char *value);
+struct status text_pairs_put(struct text_pair **pairs, size_t *count, const char *key,
+                             const char *value);
 void text_pairs_close(struct text_pair *pairs, size_t count);
 
 /* The key is a name, the value [A-Za-z0-9._-]{1,63}. INVALID or LIMIT with a message. */
-NODISCARD struct status label_check(const char *key, const char *value, struct errmsg *msg);
+struct status label_check(const char *key, const char *value, struct errmsg *msg);
 
 struct label_change {
     struct name key;
     const char *value; /* borrowed; empty: the label is removed */
 };
 /* Reads KEY=VALUE, or KEY- or KEY= for a removal. As label_check. */
-NODISCARD struct status label_change_parse(const char *text, struct label_change *out,
-                                           struct errmsg *msg);
+struct status label_change_parse(const char *text, struct label_change *out, struct errmsg *msg);
 
 #endif

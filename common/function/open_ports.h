@@ -32,11 +32,10 @@ struct open_ports {
 /* Whether the rule names exactly one address and one port. */
 bool open_port_is_exact(const struct egress_rule *rule);
 /* Appends the line of an exact rule. NOMEM. */
-NODISCARD struct status open_port_append(const struct open_port *port, struct buffer *text);
+struct status open_port_append(const struct open_port *port, struct buffer *text);
 
 /* Reads a whole text. INVALID, LIMIT, NOMEM. */
-NODISCARD struct status open_ports_parse(struct bytes text, struct open_ports *out,
-                                         struct errmsg *msg);
+struct status open_ports_parse(struct bytes text, struct open_ports *out, struct errmsg *msg);
 void open_ports_close(struct open_ports *ports);
 /* Identifies a text in heartbeats. Always odd; 0 stands for an agent that takes no such list. */
 uint64_t open_ports_digest(struct bytes text);

@@ -31,10 +31,10 @@ struct package_tap {
 
 /* Packs the listed files. tap may be NULL. CONFLICT for a file whose size has changed, LIMIT,
  * NOT_FOUND, DENIED, IO, NOMEM; the message names the path. *out is written only on success. */
-NODISCARD struct status package_pack(struct package *out, const struct package_list *list,
-                                     const struct package_tap *tap, struct errmsg *msg);
+struct status package_pack(struct package *out, const struct package_list *list,
+                           const struct package_tap *tap, struct errmsg *msg);
 /* Lists the folder and packs it. */
-NODISCARD struct status package_open(struct package *out, const char *folder, struct errmsg *msg);
+struct status package_open(struct package *out, const char *folder, struct errmsg *msg);
 void package_close(struct package *p);
 
 /* Hands out the next piece of an archive; size 0 at its end. The bytes stay until the next call. */
@@ -45,13 +45,12 @@ typedef struct status (*package_read_fn)(void *data, struct bytes *piece, struct
  * and are on disk before the folder has its name. CORRUPT for what is no archive of ours or is cut,
  * INVALID for what may not travel, LIMIT, EXISTS for a folder that holds something, IO, NOMEM, or
  * what read fails with. Nothing is left after a failure, but after a crash a sibling may be. */
-NODISCARD struct status package_unpack(package_read_fn read, void *data, const char *folder,
-                                       struct errmsg *msg);
-NODISCARD struct status package_unpack_bytes(struct bytes archive, const char *folder,
-                                             struct errmsg *msg);
+struct status package_unpack(package_read_fn read, void *data, const char *folder,
+                             struct errmsg *msg);
+struct status package_unpack_bytes(struct bytes archive, const char *folder, struct errmsg *msg);
 
 /* Removes a folder and all in it, read-only folders too. A folder that is not there is fine. Links
  * are not followed. */
-NODISCARD struct status package_remove(const char *folder, struct errmsg *msg);
+struct status package_remove(const char *folder, struct errmsg *msg);
 
 #endif

@@ -47,9 +47,8 @@ struct package_omissions {
 /* Lists the directory. without may be NULL. INVALID for what cannot be uploaded (outward links,
  * devices, sockets, fifos, names that are not printable UTF-8), LIMIT, NOT_FOUND, DENIED, IO,
  * NOMEM; the message names the path. *out is written only on success. */
-NODISCARD struct status package_list_open(struct package_list *out, const char *folder,
-                                          const struct package_omissions *without,
-                                          struct errmsg *msg);
+struct status package_list_open(struct package_list *out, const char *folder,
+                                const struct package_omissions *without, struct errmsg *msg);
 /* Safe on zeros and twice. */
 void package_list_close(struct package_list *list);
 

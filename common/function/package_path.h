@@ -25,8 +25,8 @@ bool package_path_ok(const char *path, size_t size);
 bool package_link_ok(const char *path, const char *target);
 
 /* Fail with "PATH: what", with the path made printable. */
-NODISCARD struct status package_fail(struct errmsg *msg, enum status_code code, const char *path,
-                                     const char *what);
-NODISCARD struct status package_fail_errno(struct errmsg *msg, const char *path, int error);
+struct status package_fail(struct errmsg *msg, enum status_code code, const char *path,
+                           const char *what);
+struct status package_fail_errno(struct errmsg *msg, const char *path, int error);
 
 #endif

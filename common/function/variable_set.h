@@ -28,8 +28,7 @@ enum { VARIABLE_SET_NAMES_BYTES = 160 };
  *
  * INVALID for the first mistake; the message has its line, and no part of the text. out then has
  * the variables that could be read, since their values must still be masked. */
-NODISCARD struct status variable_set_parse(struct bytes text, uint8_t *out, size_t *size,
-                                           struct errmsg *msg);
+struct status variable_set_parse(struct bytes text, uint8_t *out, size_t *size, struct errmsg *msg);
 
 /* Whether a valid .env file has values that other tools would expand: ${NAME}, or $NAME of an
  * earlier variable, outside single quotes. out gets the names of the variables with such values, as

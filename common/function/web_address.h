@@ -14,13 +14,13 @@ enum {
 };
 
 /* A DNS name in lower case, of two or more labels, that is no IP address. INVALID. */
-NODISCARD struct status web_host_check(const char *text, struct errmsg *msg);
+struct status web_host_check(const char *text, struct errmsg *msg);
 /* The same, but one label is enough: for the name above the default hosts. */
-NODISCARD struct status web_base_check(const char *text, struct errmsg *msg);
+struct status web_base_check(const char *text, struct errmsg *msg);
 /* As web_base_check, and the longest label of a function must fit in front of the name. */
-NODISCARD struct status web_parent_check(const char *text, struct errmsg *msg);
+struct status web_parent_check(const char *text, struct errmsg *msg);
 /* A host name, or "*." and a host name. INVALID. */
-NODISCARD struct status web_domain_check(const char *text, struct errmsg *msg);
+struct status web_domain_check(const char *text, struct errmsg *msg);
 /* Whether the domain is the host, or a wildcard for the host's first label. */
 bool web_domain_covers(const char *domain, const char *host);
 /* Writes the wildcard domain that covers the host; "" for a host of one label. */
@@ -32,7 +32,7 @@ bool web_host_is_within(const char *host, const char *base);
 bool web_host_of(const char *authority, char out[WEB_HOST_BYTES_MAX + 1]);
 
 /* A path prefix in the form that requests have after normalization. INVALID. */
-NODISCARD struct status web_path_check(const char *text, struct errmsg *msg);
+struct status web_path_check(const char *text, struct errmsg *msg);
 /* The length of a prefix without its final slash, which makes no difference. */
 size_t web_path_size(const char *prefix);
 bool web_paths_equal(const char *a, const char *b);

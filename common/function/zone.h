@@ -45,9 +45,9 @@ struct zone {
 };
 
 /* Reads the whole of text. INVALID; *out is written only on success. */
-NODISCARD struct status zone_parse(const char *text, struct zone *out, struct errmsg *msg);
+struct status zone_parse(const char *text, struct zone *out, struct errmsg *msg);
 /* Replaces the exceptions of z by those of text, which may be empty. INVALID; z has none then. */
-NODISCARD struct status zone_parse_exceptions(const char *text, struct zone *z, struct errmsg *msg);
+struct status zone_parse_exceptions(const char *text, struct zone *z, struct errmsg *msg);
 void zone_format_exceptions(const struct zone *z, char out[ZONE_EXCEPTIONS_BYTES_MAX + 1]);
 /* The first time after unix_s at which the offset may change; UINT64_MAX: there is none. */
 uint64_t zone_change_after_s(const struct zone *z, uint64_t unix_s);

@@ -19,8 +19,8 @@ struct zone_texts {
 
 /* Reads a TZif file (RFC 9636) of version 2 or later. INVALID, LIMIT; *out is written only on
  * success. */
-NODISCARD struct status zone_decode(struct bytes file, struct zone_texts *out, struct errmsg *msg);
+struct status zone_decode(struct bytes file, struct zone_texts *out, struct errmsg *msg);
 /* The same for a name such as Europe/Berlin. NOT_FOUND and IO, too. */
-NODISCARD struct status zone_find(const char *name, struct zone_texts *out, struct errmsg *msg);
+struct status zone_find(const char *name, struct zone_texts *out, struct errmsg *msg);
 
 #endif

@@ -18,8 +18,8 @@ struct http_certificate {
 };
 
 /* INVALID with the reason, NOMEM. */
-NODISCARD struct status http_certificate_new(const char *chain_pem, const char *key_pem,
-                                             struct http_certificate **out, struct errmsg *msg);
+struct status http_certificate_new(const char *chain_pem, const char *key_pem,
+                                   struct http_certificate **out, struct errmsg *msg);
 /* Connections that use it stay open. NULL is fine. */
 void http_certificate_free(struct http_certificate *c);
 /* Whether a client accepts it for the host, by its alternative names. For "*.NAME": whether it has

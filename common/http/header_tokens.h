@@ -14,7 +14,6 @@ bool header_tokens_found(struct bytes text);
 
 /* Appends the header's line, unless the header has a token. Of a list of cookies or of WebSocket
  * protocols, only the members with a token are left out. NOMEM. */
-NODISCARD struct status header_tokens_write_without(const struct http_header *h,
-                                                    struct buffer *out);
+struct status header_tokens_write_without(const struct http_header *h, struct buffer *out);
 
 #endif

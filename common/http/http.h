@@ -190,8 +190,8 @@ void http_stream_abort(struct http_request *r);
 
 /* Appends one server-sent event, to be written to any number of streams. id and name are one line
  * each, or NULL; data may have many lines. NOMEM; unchanged then. */
-NODISCARD struct status http_event_format(struct buffer *out, const char *id, const char *name,
-                                          struct bytes data);
+struct status http_event_format(struct buffer *out, const char *id, const char *name,
+                                struct bytes data);
 
 /* "Not Found"; "" for a status without a name. */
 const char *http_status_text(unsigned status);
@@ -268,14 +268,14 @@ struct http_stats {
 struct http_server;
 
 /* config is copied. NOMEM. */
-NODISCARD struct status http_server_new(uv_loop_t *loop, const struct http_config *config,
-                                        struct http_server **out);
+struct status http_server_new(uv_loop_t *loop, const struct http_config *config,
+                              struct http_server **out);
 
 /* The certificate (its chain behind it) and its key for connections from now on; those that are
  * open stay. Any certificate will do: it needs no identity of Skep. Clients are asked for none.
  * INVALID with the reason; the one before stays then. */
-NODISCARD struct status http_server_certificate_put(struct http_server *s, const char *chain_pem,
-                                                    const char *key_pem, struct errmsg *msg);
+struct status http_server_certificate_put(struct http_server *s, const char *chain_pem,
+                                          const char *key_pem, struct errmsg *msg);
 
 /* The Unix time at which that certificate expires; 0 without a certificate. */
 int64_t http_server_certificate_expiry_s(const struct http_server *s);
@@ -294,16 +294,14 @@ enum http_transport {
 
 /* address: "HOST:PORT" or "[IPV6]:PORT"; a name is resolved here, which blocks. Port 0 takes a free
  * one; *port, which may be NULL, receives it. INVALID, LIMIT, or what the system says. */
-NODISCARD struct status http_server_listen(struct http_server *s, const char *address,
-                                           enum http_transport transport, uint16_t *port,
-                                           struct errmsg *msg);
+struct status http_server_listen(struct http_server *s, const char *address,
+                                 enum http_transport transport, uint16_t *port, struct errmsg *msg);
 
 /* Writes the IP address of the first listener with TLS; "" if there is none. */
 void http_server_address(const struct http_server *s, char out[HTTP_ADDRESS_BYTES]);
 /* Listens with TLS on another port of that address. UNAVAILABLE after http_server_stop, or what the
  * system says. */
-NODISCARD struct status http_server_side_open(struct http_server *s, uint16_t port,
-                                              struct errmsg *msg);
+struct status http_server_side_open(struct http_server *s, uint16_t port, struct errmsg *msg);
 /* Closes that listener, if there is any. Its connections stay open. */
 void http_server_side_close(struct http_server *s, uint16_t port);
 

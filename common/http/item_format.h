@@ -28,10 +28,10 @@ struct item_writer {
 };
 
 /* Appends one item. more: the next item continues it. NOMEM. */
-NODISCARD struct status item_writer_put(struct item_writer *w, enum item_kind kind,
-                                        struct bytes data, bool more, struct buffer *out);
+struct status item_writer_put(struct item_writer *w, enum item_kind kind, struct bytes data,
+                              bool more, struct buffer *out);
 /* Appends the stream's end, where the format has one. json: one line that describes it. NOMEM. */
-NODISCARD struct status item_writer_end(const struct item_writer *w, bool ok, struct bytes json,
-                                        struct buffer *out);
+struct status item_writer_end(const struct item_writer *w, bool ok, struct bytes json,
+                              struct buffer *out);
 
 #endif

@@ -53,11 +53,11 @@ void http_response_close(struct http_response *p);
 
 /* Appends the body's bytes in `in`, without their framing, to `body`, which may be NULL. INVALID
  * with the cause, or NOMEM; only http_response_close may follow then. */
-NODISCARD struct status http_response_feed(struct http_response *p, struct bytes in,
-                                           struct buffer *body, struct errmsg *msg);
+struct status http_response_feed(struct http_response *p, struct bytes in, struct buffer *body,
+                                 struct errmsg *msg);
 /* No more bytes come. That ends a tunnel, and a body with neither a length nor chunks. INVALID when
  * the response is incomplete. */
-NODISCARD struct status http_response_finish(struct http_response *p, struct errmsg *msg);
+struct status http_response_finish(struct http_response *p, struct errmsg *msg);
 /* Frees the headers, for an owner that keeps the parser for a long body. */
 void http_response_head_drop(struct http_response *p);
 

@@ -167,9 +167,9 @@ void http_shared_init(struct http_shared *shared, const struct http_config *conf
                       void (*wake)(struct http_session *s));
 
 /* address is borrowed. NOMEM. */
-NODISCARD struct status http_session_open(struct http_session *s, struct http_shared *shared,
-                                          const struct http_protocol *protocol, const char *address,
-                                          bool secure);
+struct status http_session_open(struct http_session *s, struct http_shared *shared,
+                                const struct http_protocol *protocol, const char *address,
+                                bool secure);
 /* Requests that the owner has are gone. Safe on zeroed memory and twice. */
 void http_session_close(struct http_session *s);
 void http_session_feed(struct http_session *s, struct bytes plain);

@@ -30,8 +30,7 @@ struct fault_order {
 };
 
 /* INVALID or LIMIT, naming the argument. *out is undefined after a failure. */
-NODISCARD struct status fault_order_parse(const struct drill *d, struct fault_order *out,
-                                          struct errmsg *msg);
+struct status fault_order_parse(const struct drill *d, struct fault_order *out, struct errmsg *msg);
 /* Whether a network fault applies to this peer. It never applies to users. */
 bool fault_order_affects(const struct fault_order *o, const struct identity *peer);
 

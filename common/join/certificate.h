@@ -24,9 +24,8 @@ struct certificate {
 
 /* Reads and checks the three files, and finishes an interrupted renewal. Errors of pki_read and
  * pki_check; DENIED for a certificate of another role, cluster or name than expected. */
-NODISCARD struct status certificate_open(struct certificate *c, const struct config_identity *files,
-                                         const struct identity *expect, int64_t now_s,
-                                         struct errmsg *msg);
+struct status certificate_open(struct certificate *c, const struct config_identity *files,
+                               const struct identity *expect, int64_t now_s, struct errmsg *msg);
 /* Frees the certificates and the key. Safe on zeroed memory and twice. */
 void certificate_close(struct certificate *c);
 struct tls_identity certificate_tls(const struct certificate *c);
@@ -35,7 +34,7 @@ bool certificate_due(const struct certificate *c, int64_t now_s);
 /* Puts the certificate of a scheduler's answer into use and onto the disk, with the key that
  * belongs to it (taken: freed in any case). DENIED when the scheduler has not signed; DENIED or
  * INVALID when they do not fit together, IO; nothing has changed then. */
-NODISCARD struct status certificate_answer(struct certificate *c, const struct message *answer,
-                                           char *key_taken, int64_t now_s, struct errmsg *msg);
+struct status certificate_answer(struct certificate *c, const struct message *answer,
+                                 char *key_taken, int64_t now_s, struct errmsg *msg);
 
 #endif

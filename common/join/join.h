@@ -42,19 +42,18 @@ struct join_result {
  * UNKNOWN when the connection was lost while the token was being spent, DENIED and others as the
  * leader says, INVALID for an answer that does not fit. *out is written only on success and
  * closed with join_result_close. */
-NODISCARD struct status join_run(const struct join_request *request, struct join_result *out,
-                                 struct errmsg *msg);
+struct status join_run(const struct join_request *request, struct join_result *out,
+                       struct errmsg *msg);
 /* Wipes the keys. Safe on zeroed memory and twice. */
 void join_result_close(struct join_result *r);
 
 /* Reads a token from a file, or from standard input when path is "-". NOT_FOUND, DENIED, IO,
  * LIMIT and what pki_token_parse says. */
-NODISCARD struct status join_token_read(const char *path, struct pki_token *out,
-                                        struct errmsg *msg);
+struct status join_token_read(const char *path, struct pki_token *out, struct errmsg *msg);
 
 /* Writes ca.pem, cert.pem and key.pem (and ca.key for a scheduler) into the folder, which is
  * made when it is not there. IO and others of pki_write. */
-NODISCARD struct status join_result_write(const struct join_result *r, const char *folder,
-                                          struct errmsg *msg);
+struct status join_result_write(const struct join_result *r, const char *folder,
+                                struct errmsg *msg);
 
 #endif

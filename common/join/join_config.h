@@ -13,14 +13,14 @@
 
 /* data: the agent's data folder, in which join_result_write has made pki. Errors of
  * config_edit_put. */
-NODISCARD struct status join_config_agent(struct config_edit *e, const char *data,
-                                          const struct join_result *r, struct errmsg *msg);
+struct status join_config_agent(struct config_edit *e, const char *data,
+                                const struct join_result *r, struct errmsg *msg);
 /* address: where the scheduler listens and is reached; cluster_key: NULL: as it is. */
-NODISCARD struct status join_config_scheduler(struct config_edit *e, const char *data,
-                                              const char *address, const char *cluster_key,
-                                              const struct join_result *r, struct errmsg *msg);
+struct status join_config_scheduler(struct config_edit *e, const char *data, const char *address,
+                                    const char *cluster_key, const struct join_result *r,
+                                    struct errmsg *msg);
 /* Gives a key at the top a path or an address as its value, in quotes. */
-NODISCARD struct status join_config_text(struct config_edit *e, const char *key, const char *text,
-                                         struct errmsg *msg);
+struct status join_config_text(struct config_edit *e, const char *key, const char *text,
+                               struct errmsg *msg);
 
 #endif

@@ -9,7 +9,7 @@
 
 /* Reads the pair that this machine stored for that token, or else creates and stores one. With path
  * NULL nothing is stored. The caller frees the texts as pki.h says. Errors of pki_write. */
-NODISCARD struct status join_key_get(const char *path, const char *token_id, char **csr_pem,
-                                     char **key_pem, struct errmsg *msg);
+struct status join_key_get(const char *path, const char *token_id, char **csr_pem, char **key_pem,
+                           struct errmsg *msg);
 
 #endif

@@ -28,9 +28,8 @@ bool spec_has_context(const struct function_spec *spec);
 
 /* For the key table and its validator. */
 extern const struct manifest_key build_keys_of_step[];
-NODISCARD struct status build_keys_from_check(const char *text, struct errmsg *msg);
-NODISCARD struct status build_keys_context_check(const char *text, struct errmsg *msg);
-NODISCARD struct status build_keys_rules(const struct manifest_checker *c,
-                                         const struct function_spec *spec);
+struct status build_keys_from_check(const char *text, struct errmsg *msg);
+struct status build_keys_context_check(const char *text, struct errmsg *msg);
+struct status build_keys_rules(const struct manifest_checker *c, const struct function_spec *spec);
 
 #endif

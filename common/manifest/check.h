@@ -15,13 +15,12 @@ enum { MANIFEST_STORED_BYTES_MAX = 4096 };
 
 /* Checks everything but the package. On failure (INVALID, LIMIT, UNSUPPORTED), key is the path as
  * in skep.yaml ("scaling.max") and msg says what is wrong, without the key. */
-NODISCARD struct status manifest_check(const struct function_spec *spec, enum manifest_age age,
-                                       char key[MANIFEST_KEY_BYTES], struct errmsg *msg);
+struct status manifest_check(const struct function_spec *spec, enum manifest_age age,
+                             char key[MANIFEST_KEY_BYTES], struct errmsg *msg);
 
 /* Checks a number, or the length of a list. written: the number as the file has it, or NULL.
  * LIMIT. */
-NODISCARD struct status manifest_range_check(const struct manifest_key *k,
-                                             struct manifest_range range, uint64_t value,
-                                             const char *written, struct errmsg *msg);
+struct status manifest_range_check(const struct manifest_key *k, struct manifest_range range,
+                                   uint64_t value, const char *written, struct errmsg *msg);
 
 #endif

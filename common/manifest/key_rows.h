@@ -26,6 +26,6 @@
     }
 
 extern const struct manifest_key manifest_step_secret_keys[];
-NODISCARD struct status manifest_env_check(const char *key, const char *value, struct errmsg *msg);
+struct status manifest_env_check(const char *key, const char *value, struct errmsg *msg);
 
 #endif

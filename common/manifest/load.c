@@ -690,9 +690,9 @@ static struct status document_take(struct yamldoc *d, struct arena *a,
     if (status_is_ok(s)) {
         *out = m;
     } else if (s.code == STATUS_NOMEM) {
-        (void)status_fail(msg, STATUS_NOMEM, "%s: out of memory", d->name);
+        status_ignore(status_fail(msg, STATUS_NOMEM, "%s: out of memory", d->name));
     } else {
-        (void)status_fail(msg, s.code, "%s", why.text);
+        status_ignore(status_fail(msg, s.code, "%s", why.text));
     }
     yamldoc_close(d);
     return s;

@@ -26,18 +26,18 @@ struct manifest_functions {
 /* Fills everything but the package, with defaults for missing keys; no text is NULL. *out is
  * written only on success, and its texts and lists are in the arena. NOT_FOUND, DENIED, IO,
  * INVALID, LIMIT, UNSUPPORTED, NOMEM. */
-NODISCARD struct status manifest_load(const char *path, struct arena *a,
-                                      struct manifest_functions *out, struct errmsg *msg);
+struct status manifest_load(const char *path, struct arena *a, struct manifest_functions *out,
+                            struct errmsg *msg);
 /* The same from memory; name stands for the file in messages. */
-NODISCARD struct status manifest_parse_all(const char *name, struct bytes text, struct arena *a,
-                                           struct manifest_functions *out, struct errmsg *msg);
+struct status manifest_parse_all(const char *name, struct bytes text, struct arena *a,
+                                 struct manifest_functions *out, struct errmsg *msg);
 /* The same for a manifest that must have exactly one function. */
-NODISCARD struct status manifest_parse(const char *name, struct bytes text, struct arena *a,
-                                       struct function_spec *out, struct errmsg *msg);
+struct status manifest_parse(const char *name, struct bytes text, struct arena *a,
+                             struct function_spec *out, struct errmsg *msg);
 
 /* Moves a function of the namespace `default` into another namespace, together with the functions
  * that it names. INVALID or LIMIT if a name gets too long, NOMEM; the spec is unusable then. */
-NODISCARD struct status manifest_move(struct function_spec *spec, const char *space,
-                                      struct arena *a, struct errmsg *msg);
+struct status manifest_move(struct function_spec *spec, const char *space, struct arena *a,
+                            struct errmsg *msg);
 
 #endif

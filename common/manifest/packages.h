@@ -27,13 +27,12 @@ bool registry_reference_is(const char *text);
 const char *packages_model_folder(const char *entry, size_t *size);
 
 /* Checks of the key table. INVALID. */
-NODISCARD struct status registry_reference_check(const char *text, struct errmsg *msg);
-NODISCARD struct status packages_script_check(const char *text, struct errmsg *msg);
-NODISCARD struct status packages_entry_check(const char *text, struct errmsg *msg);
-NODISCARD struct status packages_model_check(const char *text, struct errmsg *msg);
-NODISCARD struct status packages_layer_check(const char *key, const char *image,
-                                             struct errmsg *msg);
+struct status registry_reference_check(const char *text, struct errmsg *msg);
+struct status packages_script_check(const char *text, struct errmsg *msg);
+struct status packages_entry_check(const char *text, struct errmsg *msg);
+struct status packages_model_check(const char *text, struct errmsg *msg);
+struct status packages_layer_check(const char *key, const char *image, struct errmsg *msg);
 /* INVALID if the spec names packages for which it has no layer. */
-NODISCARD struct status packages_built_check(const struct function_spec *spec, struct errmsg *msg);
+struct status packages_built_check(const struct function_spec *spec, struct errmsg *msg);
 
 #endif

@@ -8,6 +8,6 @@
 #include "proto/message.h"
 
 /* The SHA-256 of the encoded spec: its settings and the digests of its chunks. NOMEM. */
-NODISCARD struct status manifest_revision(const struct function_spec *spec, struct digest *out);
+struct status manifest_revision(const struct function_spec *spec, struct digest *out);
 
 #endif

@@ -13,11 +13,10 @@ struct manifest_checker {
 };
 
 /* Every key must have passed its own row. Fails as manifest_check does. */
-NODISCARD struct status manifest_rules_check(const struct manifest_checker *c,
-                                             const struct function_spec *s);
+struct status manifest_rules_check(const struct manifest_checker *c, const struct function_spec *s);
 
 /* The runtimes that a spec may have. "command" and "server" stand for those keys. INVALID. */
-NODISCARD struct status manifest_runtime_check(const char *text, struct errmsg *msg);
+struct status manifest_runtime_check(const char *text, struct errmsg *msg);
 
 /* Letters, digits and '_', without a digit at the start. */
 bool manifest_is_identifier(const char *text);

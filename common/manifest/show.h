@@ -12,8 +12,8 @@
 uint64_t manifest_number_show(const struct manifest_key *k, const void *record);
 /* Replaces the buffer's content with the value as a NUL-terminated text, that of k->text_field.
  * NOMEM. */
-NODISCARD struct status manifest_text_show(const struct manifest_key *k, const void *record,
-                                           struct buffer *out);
+struct status manifest_text_show(const struct manifest_key *k, const void *record,
+                                 struct buffer *out);
 
 /* The setting that stands for the package. The key of that name is listed as code.path. */
 #define MANIFEST_SETTING_CODE "code"
@@ -27,20 +27,19 @@ struct manifest_setting {
 };
 
 /* Lists the settings and the code of a revision, in the arena. Empty values are left out. NOMEM. */
-NODISCARD struct status manifest_settings(const struct function_spec *spec, struct arena *a,
-                                          struct manifest_setting **out);
+struct status manifest_settings(const struct function_spec *spec, struct arena *a,
+                                struct manifest_setting **out);
 
 /* The hidden setting that stands for the package without skep.yaml. It is in no list of
  * manifest_settings. *out is NULL if the revision was stored without that digest. NOMEM. */
-NODISCARD struct status manifest_files_setting(const struct function_spec *spec, struct arena *a,
-                                               struct manifest_setting **out);
+struct status manifest_files_setting(const struct function_spec *spec, struct arena *a,
+                                     struct manifest_setting **out);
 
 /* A digest would let its reader guess the value offline. So the client sends the digests of its own
  * hidden values, and the leader only confirms those that match: one guess per key and request. */
 enum { MANIFEST_DIGESTS_BYTES_MAX = 32 << 10 };
 /* Writes the paths and digests of the hidden settings as a NUL-terminated text. NOMEM. */
-NODISCARD struct status manifest_digests_write(const struct manifest_setting *settings,
-                                               struct buffer *out);
+struct status manifest_digests_write(const struct manifest_setting *settings, struct buffer *out);
 /* Empties each hidden value that is not the first digest for its path in that text. */
 void manifest_settings_conceal(struct manifest_setting *settings, const char *digests);
 
@@ -52,9 +51,9 @@ struct manifest_change {
 };
 
 /* Lists what differs, in the arena; texts are borrowed from the settings. NOMEM. */
-NODISCARD struct status manifest_diff(const struct manifest_setting *before,
-                                      const struct manifest_setting *after, struct arena *a,
-                                      struct manifest_change **out);
+struct status manifest_diff(const struct manifest_setting *before,
+                            const struct manifest_setting *after, struct arena *a,
+                            struct manifest_change **out);
 
 /* For two revisions whose files are equal except for skep.yaml: a changed key explains why their
  * packages differ, so the change of the code is removed. Without a changed key it stays. */

@@ -30,8 +30,8 @@ enum { STEP_WAIT_MS = 30 * 60 * 1000 }; /* the longest that a deploy waits for a
 enum { STEP_MEMORY_COPY_BYTES_MAX = 32 << 20 }; /* that a step may copy without a disk */
 
 /* The builder's name. INVALID or LIMIT if builds_for is invalid or has a long namespace; NOMEM. */
-NODISCARD struct status step_needs_name(const struct function_spec *needs, struct name *out,
-                                        struct errmsg *msg);
+struct status step_needs_name(const struct function_spec *needs, struct name *out,
+                              struct errmsg *msg);
 /* The owner of the steps that the deployers of the function's whole namespace share. */
 struct name step_needs_shared_owner(const char *function);
 /* The cache volume, without its namespace, for that owner's builds of the function. */

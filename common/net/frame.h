@@ -61,7 +61,7 @@ void frame_reader_feed(struct frame_reader *r, struct bytes piece);
 /* *got: is there a whole frame? *out is valid until the next call and while the piece is. After an
  * error the stream is lost: INVALID (unknown kind, flags, a payload where none may be), LIMIT (over
  * payload_max), CORRUPT (a gap in the sequence), NOMEM. */
-NODISCARD struct status frame_reader_next(struct frame_reader *r, struct frame *out, bool *got,
-                                          struct errmsg *msg);
+struct status frame_reader_next(struct frame_reader *r, struct frame *out, bool *got,
+                                struct errmsg *msg);
 
 #endif

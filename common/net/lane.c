@@ -283,7 +283,8 @@ static struct status refusal_read(struct lane *l, const struct lane_answer *answ
     char text[ERRMSG_BYTES_MAX] = "";
     TRY(lane_read(l, (uint8_t *)text, answer->size, msg));
     lane_text_clean(text, answer->size);
-    (void)status_fail(msg, answer->code, "%s", answer->size > 0 ? text : status_text(answer->code));
+    status_ignore(
+        status_fail(msg, answer->code, "%s", answer->size > 0 ? text : status_text(answer->code)));
     return status_ok();
 }
 

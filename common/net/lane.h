@@ -52,20 +52,20 @@ struct lane_target {
 };
 
 /* Blocks. Also UNSUPPORTED: the peer has too many lanes, or serves none to us. */
-NODISCARD struct status lane_dial(struct lane **out, struct lanes *lanes,
-                                  const struct lane_target *target, struct errmsg *msg);
+struct status lane_dial(struct lane **out, struct lanes *lanes, const struct lane_target *target,
+                        struct errmsg *msg);
 /* For dialled lanes. NULL is fine. */
 void lane_close(struct lane *l);
 
 /* Queues a request, which leaves at the latest with the next read. `chunk` is empty except for
  * LANE_PUT. The peer reads no request while it cannot send an answer, so keep at most a few hundred
  * requests unanswered. */
-NODISCARD struct status lane_request_write(struct lane *l, const struct lane_request *request,
-                                           struct bytes chunk, struct errmsg *msg);
+struct status lane_request_write(struct lane *l, const struct lane_request *request,
+                                 struct bytes chunk, struct errmsg *msg);
 /* Reads the next answer. If answer->code is OK, the chunk replaces what `chunk` holds. Otherwise
  * msg has the peer's text, and the lane stays usable. */
-NODISCARD struct status lane_answer_read(struct lane *l, struct lane_answer *answer,
-                                         struct buffer *chunk, struct errmsg *msg);
+struct status lane_answer_read(struct lane *l, struct lane_answer *answer, struct buffer *chunk,
+                               struct errmsg *msg);
 
 /* ---- Serving ---- */
 
@@ -83,15 +83,14 @@ struct lane_service {
 void link_hub_serve_lanes(struct link_hub *hub, const struct lane_service *service);
 
 /* Reads the next request. The chunk of a LANE_PUT replaces what `chunk` holds. */
-NODISCARD struct status lane_request_read(struct lane *l, struct lane_request *request,
-                                          struct buffer *chunk, struct errmsg *msg);
+struct status lane_request_read(struct lane *l, struct lane_request *request, struct buffer *chunk,
+                                struct errmsg *msg);
 /* Whether bytes of a further request have arrived, so that a server can work in batches. */
 bool lane_has_request(const struct lane *l);
 /* Sends the answer at once. `body` is the chunk, or for a failure a text shorter than
  * ERRMSG_BYTES_MAX. */
-NODISCARD struct status lane_answer_write(struct lane *l, enum status_code code,
-                                          enum lane_wait wait, struct bytes body,
-                                          struct errmsg *msg);
+struct status lane_answer_write(struct lane *l, enum status_code code, enum lane_wait wait,
+                                struct bytes body, struct errmsg *msg);
 
 const struct identity *lane_peer(const struct lane *l);
 

@@ -60,13 +60,13 @@ struct lanes {
 /* Takes fd, also when it returns NULL for lack of memory. The caller opens or moves in `tls`. */
 struct lane *lane_new(struct lanes *lanes, int fd, uint32_t silence_ms);
 /* Waits until the socket is ready for these events of poll(2). */
-NODISCARD struct status lane_wait(struct lane *l, short events, struct errmsg *msg);
+struct status lane_wait(struct lane *l, short events, struct errmsg *msg);
 /* Why the lane must end now, or OK. */
-NODISCARD struct status lane_interruption(const struct lane *l, struct errmsg *msg);
-NODISCARD struct status lane_handshake(struct lane *l, struct errmsg *msg);
-NODISCARD struct status lane_read(struct lane *l, uint8_t *out, size_t size, struct errmsg *msg);
+struct status lane_interruption(const struct lane *l, struct errmsg *msg);
+struct status lane_handshake(struct lane *l, struct errmsg *msg);
+struct status lane_read(struct lane *l, uint8_t *out, size_t size, struct errmsg *msg);
 /* Sends the bytes, and all that was queued before. */
-NODISCARD struct status lane_send(struct lane *l, struct bytes plain, struct errmsg *msg);
+struct status lane_send(struct lane *l, struct bytes plain, struct errmsg *msg);
 /* Replaces the unprintable characters of a peer's text. */
 void lane_text_clean(char *text, size_t size);
 
@@ -85,10 +85,9 @@ bool lanes_have_capacity(struct lanes *lanes, const struct identity *peer);
 
 void lanes_hold(struct lanes *lanes);
 /* Opens a client's TLS with the current certificate. CANCELED: the hub has closed. NOMEM. */
-NODISCARD struct status lanes_tls_open(struct lane *l, const struct identity *expect,
-                                       struct errmsg *msg);
+struct status lanes_tls_open(struct lane *l, const struct identity *expect, struct errmsg *msg);
 /* Lists a secured lane. A dialled lane blocks until the loop has judged its peer. */
-NODISCARD struct status lanes_add(struct lane *l, struct errmsg *msg);
+struct status lanes_add(struct lane *l, struct errmsg *msg);
 void lanes_remove(struct lane *l);
 
 /* ---- lane_accept.c, on the loop ---- */
@@ -97,6 +96,6 @@ void lanes_remove(struct lane *l);
 bool lane_is_asked(const struct link *from);
 /* Moves the link's TLS to a new thread, whose end posts the link's lane_letter. DENIED, LIMIT,
  * NOMEM: no thread runs, and the link must end. */
-NODISCARD struct status lane_accept(struct link *from, struct errmsg *msg);
+struct status lane_accept(struct link *from, struct errmsg *msg);
 
 #endif

@@ -52,12 +52,10 @@ struct lane_answer {
 
 void lane_request_encode(const struct lane_request *request, uint8_t out[LANE_REQUEST_BYTES]);
 /* INVALID: an unknown kind, or a size over LANE_CHUNK_BYTES_MAX. */
-NODISCARD struct status lane_request_decode(struct bytes wire, struct lane_request *out,
-                                            struct errmsg *msg);
+struct status lane_request_decode(struct bytes wire, struct lane_request *out, struct errmsg *msg);
 void lane_answer_encode(const struct lane_answer *answer, uint8_t out[LANE_ANSWER_BYTES]);
 /* INVALID: an unknown wait, a size over LANE_CHUNK_BYTES_MAX, or an error text too long for
  * struct errmsg. */
-NODISCARD struct status lane_answer_decode(struct bytes wire, struct lane_answer *out,
-                                           struct errmsg *msg);
+struct status lane_answer_decode(struct bytes wire, struct lane_answer *out, struct errmsg *msg);
 
 #endif

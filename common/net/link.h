@@ -94,17 +94,16 @@ struct link_events {
 
 /* Texts of own and events are copied. INVALID with the reason for certificates that cannot be
  * used. limits may be NULL. */
-NODISCARD struct status link_hub_open(struct link_hub **out, struct uv_loop_s *loop,
-                                      const struct tls_identity *own,
-                                      const struct link_limits *limits,
-                                      const struct link_events *events, struct errmsg *msg);
+struct status link_hub_open(struct link_hub **out, struct uv_loop_s *loop,
+                            const struct tls_identity *own, const struct link_limits *limits,
+                            const struct link_events *events, struct errmsg *msg);
 /* Asynchronous: closes everything, on_close included; cb runs once, then the hub is gone. */
 void link_hub_close(struct link_hub *hub, void (*cb)(void *data), void *data);
 
 /* address is HOST:PORT; port 0 picks one. *port_out (may be NULL) receives the port. EXISTS when
  * the address is taken. */
-NODISCARD struct status link_hub_listen(struct link_hub *hub, const char *address,
-                                        uint16_t *port_out, struct errmsg *msg);
+struct status link_hub_listen(struct link_hub *hub, const char *address, uint16_t *port_out,
+                              struct errmsg *msg);
 
 /* Closes all ports. Connections stay. */
 void link_hub_unlisten(struct link_hub *hub);
@@ -112,9 +111,8 @@ void link_hub_unlisten(struct link_hub *hub);
 /* Keeps a connection to address: dials, redials with jittered back-off. expect limits who may
  * answer (role, and name when not empty; NULL: any member of our cluster). tag is returned by
  * link_tag for connections of this dialer. */
-NODISCARD struct status link_hub_dial(struct link_hub *hub, const char *address,
-                                      const struct identity *expect, uint64_t tag,
-                                      struct errmsg *msg);
+struct status link_hub_dial(struct link_hub *hub, const char *address,
+                            const struct identity *expect, uint64_t tag, struct errmsg *msg);
 /* Stops dialling that address/tag pair and closes its connection, if any (on_close is still
  * called). */
 void link_hub_undial(struct link_hub *hub, const char *address, uint64_t tag);
@@ -122,11 +120,11 @@ void link_hub_undial(struct link_hub *hub, const char *address, uint64_t tag);
 /* Queues one data frame made of `count` parts; bytes are copied. Frames of one loop turn leave
  * together. LIMIT when the peer's queue is full or the frame too large (nothing queued),
  * UNAVAILABLE when the link is closing, NOMEM. */
-NODISCARD struct status link_send(struct link *l, const struct bytes *parts, size_t count);
+struct status link_send(struct link *l, const struct bytes *parts, size_t count);
 
 /* For fair_queue.h, which lets messages take turns. */
 /* The same for a part of a data frame. Only one frame may be in pieces at a time. */
-NODISCARD struct status link_send_piece(struct link *l, struct bytes piece, bool is_last);
+struct status link_send_piece(struct link *l, struct bytes piece, bool is_last);
 /* From now on, calls fn each time that the kernel has taken a batch of the link's queue. fn may
  * send and close. NULL: no more calls. */
 void link_on_sent(struct link *l, void (*fn)(void *data), void *data);
@@ -161,7 +159,7 @@ struct link_stats link_hub_stats(const struct link_hub *hub);
 const struct identity *link_hub_own(const struct link_hub *hub);
 /* New certificate: connections made from now on use it, live ones go on undisturbed. Nothing
  * changes on failure. */
-NODISCARD struct status link_hub_renew(struct link_hub *hub, const struct tls_identity *own,
-                                       struct errmsg *msg);
+struct status link_hub_renew(struct link_hub *hub, const struct tls_identity *own,
+                             struct errmsg *msg);
 
 #endif

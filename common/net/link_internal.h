@@ -322,9 +322,8 @@ void link_settle(struct link *l);
 int64_t link_tick(struct link *l, int64_t now_ms);
 
 /* What link_fault.c releases goes through these, which hold nothing back. */
-NODISCARD struct status link_frame_append(struct link *l, enum frame_kind kind,
-                                          const struct bytes *parts, size_t count,
-                                          size_t payload_bytes);
+struct status link_frame_append(struct link *l, enum frame_kind kind, const struct bytes *parts,
+                                size_t count, size_t payload_bytes);
 void link_frame(struct link *l, const struct frame *f);
 void link_stream_ended(struct link *l, int rv);
 void link_read_on(struct link *l);
@@ -342,9 +341,8 @@ static inline bool hold_applies(struct link *l)
 }
 
 /* These need a hold. They keep a frame, or the end of the stream with nng's error, for later. */
-NODISCARD struct status hold_outgoing(struct link *l, enum frame_kind kind,
-                                      const struct bytes *parts, size_t count,
-                                      size_t payload_bytes);
+struct status hold_outgoing(struct link *l, enum frame_kind kind, const struct bytes *parts,
+                            size_t count, size_t payload_bytes);
 void hold_incoming(struct link *l, const struct frame *f);
 void hold_end(struct link *l, int error);
 /* Releases what is due, and may free the hold; hold_due_ms says when to call it next. */

@@ -39,13 +39,12 @@ typedef int (*host_source)(const char *node, const char *service, const struct a
 bool host_numeric(const char *host);
 
 /* Begins to ask; *letter is put into the box once there is an answer. LIMIT, NOMEM. */
-NODISCARD struct status lookup_start(struct lookup **out, const char *host, host_source source,
-                                     struct mailbox *box, struct letter *letter);
+struct status lookup_start(struct lookup **out, const char *host, host_source source,
+                           struct mailbox *box, struct letter *letter);
 
 /* After the letter: the answer; frees the lookup. INVALID: there is no such name. UNAVAILABLE:
  * nobody can tell now. *out is written on success only. */
-NODISCARD struct status lookup_finish(struct lookup *l, struct host_addresses *out,
-                                      struct errmsg *msg);
+struct status lookup_finish(struct lookup *l, struct host_addresses *out, struct errmsg *msg);
 
 /* No answer is wanted any more. False: the letter is on its way, and lookup_finish is still due. */
 bool lookup_abandon(struct lookup *l);

@@ -19,10 +19,9 @@ struct revocations;
 struct revocations *revocations_new(void);
 void revocations_free(struct revocations *r);
 /* Replaces the whole set, by texts of these forms. NOMEM; unchanged then. */
-NODISCARD struct status revocations_set(struct revocations *r, const char *const *what,
-                                        size_t count);
+struct status revocations_set(struct revocations *r, const char *const *what, size_t count);
 /* Adds one text, in place of an earlier one of that name. NOMEM; unchanged then. */
-NODISCARD struct status revocations_add(struct revocations *r, const char *what);
+struct status revocations_add(struct revocations *r, const char *what);
 bool revocations_hit(const struct revocations *r, const struct identity *peer);
 
 #endif

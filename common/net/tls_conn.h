@@ -43,8 +43,8 @@ struct tls_conn {
 
 /* check: cluster, expect, allow and data are set; copied. The connection may not move in memory.
  * NOMEM. */
-NODISCARD struct status tls_conn_open(struct tls_conn *c, SSL_CTX *context, bool server,
-                                      const struct tls_check *check);
+struct status tls_conn_open(struct tls_conn *c, SSL_CTX *context, bool server,
+                            const struct tls_check *check);
 /* Continues a secured connection at another place, without the bytes that were fed and not read.
  * `from` is over afterwards. */
 void tls_conn_move(struct tls_conn *to, struct tls_conn *from);
@@ -64,7 +64,7 @@ void tls_conn_feed(struct tls_conn *c, struct bytes wire);
 enum tls_step tls_conn_step(struct tls_conn *c, uint8_t *plain, size_t room, size_t *got);
 
 /* Encrypts all of it. NOMEM, UNAVAILABLE when the connection is over; it is then. */
-NODISCARD struct status tls_conn_write(struct tls_conn *c, struct bytes plain);
+struct status tls_conn_write(struct tls_conn *c, struct bytes plain);
 
 /* Tells the peer that nothing more comes. */
 void tls_conn_shutdown(struct tls_conn *c);

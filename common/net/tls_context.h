@@ -27,8 +27,8 @@ struct tls_check {
 /* A context for connections of either direction (reading texts is dear: OpenSSL 3.0 looks through
  * all its decoders for each); *own receives who we are. INVALID with the reason for unusable texts,
  * a key that is not the certificate's, or a certificate without identity. */
-NODISCARD struct status tls_context_new(const struct tls_identity *texts, SSL_CTX **out,
-                                        struct identity *own, struct errmsg *msg);
+struct status tls_context_new(const struct tls_identity *texts, SSL_CTX **out, struct identity *own,
+                              struct errmsg *msg);
 
 /* Binds the policy to the connection, before its handshake. */
 void tls_check_bind(struct tls_check *check, SSL *ssl);
@@ -41,7 +41,6 @@ void tls_check_refuse(struct tls_check *check, enum refusal kind, const char *re
 void tls_check_explain(struct tls_check *check, const SSL *ssl);
 
 /* The certificate's one skep:// URI, serial and end. */
-NODISCARD struct status tls_identity_read(X509 *certificate, struct identity *out,
-                                          struct errmsg *msg);
+struct status tls_identity_read(X509 *certificate, struct identity *out, struct errmsg *msg);
 
 #endif

@@ -19,7 +19,7 @@ struct browser_key {
 
 /* Takes the first token in the file. host: in lower case, without a port. As pki_read; INVALID: the
  * file has no token. */
-NODISCARD struct status browser_key_read(const char *token_file, const char *host,
-                                         struct browser_key *out, struct errmsg *msg);
+struct status browser_key_read(const char *token_file, const char *host, struct browser_key *out,
+                               struct errmsg *msg);
 
 #endif

@@ -17,13 +17,11 @@ struct https_terms {
 
 /* Signs the request. The certificate is dated back like all others, and the caller frees it with
  * mem_free. Errors as in pki_sign. */
-NODISCARD struct status https_sign(const char *ca_cert_pem, const char *ca_key_pem,
-                                   const char *csr_pem, const struct https_terms *terms,
-                                   char **cert_pem, struct errmsg *msg);
+struct status https_sign(const char *ca_cert_pem, const char *ca_key_pem, const char *csr_pem,
+                         const struct https_terms *terms, char **cert_pem, struct errmsg *msg);
 /* Reads a certificate that is valid now, and that a CA of ca_pem has signed for that gateway.
  * INVALID, DENIED, NOMEM. */
-NODISCARD struct status https_read(const char *ca_pem, const char *cert_pem,
-                                   const struct name *gateway, int64_t now_s,
-                                   struct https_terms *out, struct errmsg *msg);
+struct status https_read(const char *ca_pem, const char *cert_pem, const struct name *gateway,
+                         int64_t now_s, struct https_terms *out, struct errmsg *msg);
 
 #endif

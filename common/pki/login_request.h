@@ -18,11 +18,11 @@ struct login_request {
 
 /* base: the URL as the leader gives it. The nonce is the digest of csr, or for NULL that of the
  * verifier. IO, LIMIT. */
-NODISCARD struct status login_request_make(const char *base, const char *csr,
-                                           struct login_request *out, struct errmsg *msg);
+struct status login_request_make(const char *base, const char *csr, struct login_request *out,
+                                 struct errmsg *msg);
 
 /* 256 random bits. IO. */
-NODISCARD struct status login_secret_draw(char out[LOGIN_HEX_BYTES], struct errmsg *msg);
+struct status login_secret_draw(char out[LOGIN_HEX_BYTES], struct errmsg *msg);
 /* The SHA-256 of the text. */
 void login_digest(const char *text, char out[LOGIN_HEX_BYTES]);
 /* Whether the text begins with LOGIN_HEX_DIGITS digits, and no more. */

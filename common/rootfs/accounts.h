@@ -18,16 +18,15 @@ struct account {
 
 /* `user` is USER or USER:GROUP, each a name or a number; empty means root. A number needs no entry.
  * With a GROUP, there are no supplementary groups. NOT_FOUND for an unknown name, LIMIT. */
-NODISCARD struct status accounts_resolve(const char *user, struct bytes passwd, struct bytes group,
-                                         struct account *out, struct errmsg *msg);
+struct status accounts_resolve(const char *user, struct bytes passwd, struct bytes group,
+                               struct account *out, struct errmsg *msg);
 /* The same with the files of that root, which nobody changes meanwhile. Also IO, NOMEM. */
-NODISCARD struct status accounts_find(int root, const char *user, struct account *out,
-                                      struct errmsg *msg);
+struct status accounts_find(int root, const char *user, struct account *out, struct errmsg *msg);
 
 /* Reads /etc/passwd or /etc/group of that root into the empty buffer, with a line added if no entry
  * has the ID. The buffer stays empty if an entry has it. LIMIT, IO, NOMEM. */
-NODISCARD struct status accounts_complete(int root, const char *path, uint32_t id, const char *line,
-                                          struct buffer *out, struct errmsg *msg);
+struct status accounts_complete(int root, const char *path, uint32_t id, const char *line,
+                                struct buffer *out, struct errmsg *msg);
 /* Whether the text of either file has an entry with that ID. */
 bool accounts_have_id(struct bytes file, uint32_t id);
 

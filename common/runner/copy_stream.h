@@ -20,10 +20,10 @@ struct copy_entry {
 };
 
 /* Appends all of the entry but its content. NOMEM. */
-NODISCARD struct status copy_stream_put(struct buffer *out, const struct copy_entry *entry);
+struct status copy_stream_put(struct buffer *out, const struct copy_entry *entry);
 /* Reads the same from a descriptor. The texts of *out lie in `head`. NOT_FOUND at the end of the
  * stream; INVALID, NOMEM. */
-NODISCARD struct status copy_stream_read(int fd, uint8_t head[static COPY_HEAD_BYTES_MAX],
-                                         struct copy_entry *out, struct errmsg *msg);
+struct status copy_stream_read(int fd, uint8_t head[static COPY_HEAD_BYTES_MAX],
+                               struct copy_entry *out, struct errmsg *msg);
 
 #endif

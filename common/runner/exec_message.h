@@ -74,9 +74,9 @@ struct exec_message {
 
 /* The texts and the data of *out borrow from `bytes`, and its lists from the arena. INVALID,
  * NOMEM. */
-NODISCARD struct status exec_message_decode(struct bytes bytes, struct arena *arena,
-                                            struct exec_message *out, struct errmsg *msg);
+struct status exec_message_decode(struct bytes bytes, struct arena *arena, struct exec_message *out,
+                                  struct errmsg *msg);
 /* Appends the message. NULL texts are empty. NOMEM. */
-NODISCARD struct status exec_message_encode(const struct exec_message *m, struct buffer *out);
+struct status exec_message_encode(const struct exec_message *m, struct buffer *out);
 
 #endif

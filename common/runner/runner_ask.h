@@ -104,16 +104,16 @@ struct runner_answer {
 /* Decodes an ASK, which comes from a function's process. The payload and the trace borrow from
  * the frame. The texts are UTF-8 without control characters. INVALID; LIMIT for a payload over
  * RUNNER_FRAME_BYTES_MAX. */
-NODISCARD struct status runner_ask_decode(const struct runner_frame *f, struct runner_ask *out,
-                                          struct errmsg *msg);
+struct status runner_ask_decode(const struct runner_frame *f, struct runner_ask *out,
+                                struct errmsg *msg);
 /* Fills an ASK without a parent, whose data is appended to `data`, which must be empty. The flags
  * for a trace and for a spawn in parts follow from `trace` and `upload`. NOMEM. */
-NODISCARD struct status runner_ask_encode(const struct runner_ask *a, struct buffer *data,
-                                          struct runner_frame *out);
+struct status runner_ask_encode(const struct runner_ask *a, struct buffer *data,
+                                struct runner_frame *out);
 /* Decodes an ANSWER, from which the data borrows. What a short frame lacks reads as zero. */
 struct runner_answer runner_answer_decode(const struct runner_frame *f);
 /* Fills an ANSWER whose data is appended to `data`, which must be empty. NOMEM. */
-NODISCARD struct status runner_answer_encode(const struct runner_answer *a, struct buffer *data,
-                                             struct runner_frame *out);
+struct status runner_answer_encode(const struct runner_answer *a, struct buffer *data,
+                                   struct runner_frame *out);
 
 #endif

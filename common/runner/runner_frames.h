@@ -53,9 +53,8 @@ void runner_frames_close(struct runner_frames *f);
  * those of its first packet. INVALID: runner_packet_decode refuses the packet, or it goes on with a
  * frame that was not begun; nothing changes. LIMIT: the frame would exceed RUNNER_FRAME_BYTES_MAX;
  * it is dropped. NOMEM: it is dropped. */
-NODISCARD struct status runner_frames_take(struct runner_frames *f, struct bytes packet,
-                                           struct runner_frame *out, bool *complete,
-                                           struct errmsg *msg);
+struct status runner_frames_take(struct runner_frames *f, struct bytes packet,
+                                 struct runner_frame *out, bool *complete, struct errmsg *msg);
 
 /* Frees what the last frame borrows from: it has been read. */
 void runner_frames_rest(struct runner_frames *f);
@@ -71,8 +70,8 @@ struct runner_split {
 };
 
 /* LIMIT when the data is over RUNNER_FRAME_BYTES_MAX; *s is unchanged then. */
-NODISCARD struct status runner_split_init(struct runner_split *s, const struct runner_frame *frame,
-                                          struct errmsg *msg);
+struct status runner_split_init(struct runner_split *s, const struct runner_frame *frame,
+                                struct errmsg *msg);
 /* The next packet: its header, whose size it returns, and its data (borrowed from the frame). May
  * be asked again until advanced. Not when done. */
 size_t runner_split_packet(const struct runner_split *s, uint8_t header[RUNNER_HEADER_BYTES_MAX],

@@ -194,12 +194,11 @@ static inline size_t runner_prefix_bytes(struct id128 invocation, struct bytes t
 /* Writes the header, with the name and the trace if it has them; returns the size of that. */
 size_t runner_header_encode(const struct runner_header *h, uint8_t out[RUNNER_HEADER_BYTES_MAX]);
 /* Takes a header off r, without what follows it. INVALID as runner_packet_decode. */
-NODISCARD struct status runner_header_read(struct reader *r, struct runner_header *h,
-                                           struct errmsg *msg);
+struct status runner_header_read(struct reader *r, struct runner_header *h, struct errmsg *msg);
 /* Decodes one packet; *data borrows from packet. INVALID for an unknown type or flags, a size that
  * is not the rest of the packet, or a size over the limit. */
-NODISCARD struct status runner_packet_decode(struct bytes packet, struct runner_header *h,
-                                             struct bytes *data, struct errmsg *msg);
+struct status runner_packet_decode(struct bytes packet, struct runner_header *h, struct bytes *data,
+                                   struct errmsg *msg);
 
 /* Whether what was received is a bundle; *rest is its packets then, borrowed. */
 bool runner_bundle_open(struct bytes received, struct bytes *rest);

@@ -22,9 +22,9 @@ struct keyring *keyring_new(void);
 void keyring_free(struct keyring *k);
 
 /* Adds a key; the same one again is fine. INVALID (id 0), CONFLICT (another key has this id). */
-NODISCARD struct status keyring_put(struct keyring *k, uint32_t id, const struct seal_key *key);
+struct status keyring_put(struct keyring *k, uint32_t id, const struct seal_key *key);
 /* A copy of the key for the caller to wipe (AUTO_SEAL_KEY). NOT_FOUND. */
-NODISCARD struct status keyring_find(struct keyring *k, uint32_t id, struct seal_key *out);
+struct status keyring_find(struct keyring *k, uint32_t id, struct seal_key *out);
 /* The id of the key that seals; 0: there is none yet. */
 uint32_t keyring_current(struct keyring *k);
 /* The lowest id above `id`; 0: there is none. */

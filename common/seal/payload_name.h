@@ -26,11 +26,10 @@ void payload_names_init(struct payload_names *n, struct keyring *ring);
 void payload_names_close(struct payload_names *n); /* wipes */
 
 /* The same name for the same digest. UNAVAILABLE: there is no data key yet. NOMEM. */
-NODISCARD struct status payload_name_make(struct payload_names *n, const struct digest *digest,
-                                          uint8_t out[PAYLOAD_NAME_BYTES]);
+struct status payload_name_make(struct payload_names *n, const struct digest *digest,
+                                uint8_t out[PAYLOAD_NAME_BYTES]);
 /* CORRUPT: no name of this cluster's. UNAVAILABLE, NOMEM as above. */
-NODISCARD struct status payload_name_open(struct payload_names *n,
-                                          const uint8_t name[PAYLOAD_NAME_BYTES],
-                                          struct digest *out);
+struct status payload_name_open(struct payload_names *n, const uint8_t name[PAYLOAD_NAME_BYTES],
+                                struct digest *out);
 
 #endif

@@ -38,17 +38,15 @@ _Static_assert((int)PAYLOAD_KEY_BYTES == 65, "as above, and in docs/internals/fi
 
 /* Appends the contents of PATH to file and of PATH.key to key_file. UNAVAILABLE (no data key yet),
  * NOMEM, IO (no random bytes); both are unchanged then. */
-NODISCARD struct status payload_seal(struct keyring *k, const struct digest *digest,
-                                     struct bytes plain, struct buffer *file,
-                                     struct buffer *key_file);
+struct status payload_seal(struct keyring *k, const struct digest *digest, struct bytes plain,
+                           struct buffer *file, struct buffer *key_file);
 /* Appends the payload to plain. CORRUPT (changed, cut short, of another payload), NOT_FOUND (the
  * keyring lacks the data key), UNSUPPORTED (of a later version), NOMEM; plain is unchanged then.
  * The digest of the payload itself is the caller's to check. */
-NODISCARD struct status payload_open(struct keyring *k, const struct digest *digest,
-                                     struct bytes file, struct bytes key_file,
-                                     struct buffer *plain);
+struct status payload_open(struct keyring *k, const struct digest *digest, struct bytes file,
+                           struct bytes key_file, struct buffer *plain);
 /* Overwrites the key file, syncs it and removes it. One that is not there is fine. Blocks on the
  * disk. IO, DENIED. */
-NODISCARD struct status payload_key_shred(const char *key_path, struct errmsg *msg);
+struct status payload_key_shred(const char *key_path, struct errmsg *msg);
 
 #endif

@@ -46,27 +46,26 @@ struct sealer *sealer_new(void);
 void sealer_free(struct sealer *s);
 
 /* Appends the sealed text to out. NOMEM; out is unchanged then. */
-NODISCARD struct status sealer_seal(struct sealer *s, uint32_t key_id, const struct seal_key *key,
-                                    struct bytes aad, struct bytes plain, struct buffer *out);
+struct status sealer_seal(struct sealer *s, uint32_t key_id, const struct seal_key *key,
+                          struct bytes aad, struct bytes plain, struct buffer *out);
 /* The same where the text lies: data becomes the ciphertext; what comes before and behind it is
  * written to head and tag. NOMEM; data is worthless then. */
-NODISCARD struct status sealer_seal_in_place(struct sealer *s, uint32_t key_id,
-                                             const struct seal_key *key, struct bytes aad,
-                                             struct seal_room room);
+struct status sealer_seal_in_place(struct sealer *s, uint32_t key_id, const struct seal_key *key,
+                                   struct bytes aad, struct seal_room room);
 /* Appends the opened text to out. CORRUPT (cut short, changed, another key or other associated
  * data), NOMEM; out is unchanged then and nothing unverified was left in its memory. */
-NODISCARD struct status sealer_open(struct sealer *s, const struct seal_key *key, struct bytes aad,
-                                    struct bytes sealed, struct buffer *out);
+struct status sealer_open(struct sealer *s, const struct seal_key *key, struct bytes aad,
+                          struct bytes sealed, struct buffer *out);
 
 /* The id of the key that a sealed text names; 0 when it is too short to be one. */
 uint32_t seal_key_id(struct bytes sealed);
 
 /* A key for one purpose out of another (HKDF-SHA256, RFC 5869): purpose and context together
  * select it. NOMEM. */
-NODISCARD struct status seal_derive(const struct seal_key *from, const char *purpose,
-                                    struct bytes context, struct seal_key *out);
+struct status seal_derive(const struct seal_key *from, const char *purpose, struct bytes context,
+                          struct seal_key *out);
 /* Fills the key with random bytes. IO when the system gives none. */
-NODISCARD struct status seal_key_make(struct seal_key *out);
+struct status seal_key_make(struct seal_key *out);
 /* Constant-time. */
 bool seal_key_equal(const struct seal_key *a, const struct seal_key *b);
 void seal_key_wipe(struct seal_key *key);

@@ -32,24 +32,24 @@ struct snapshot_head {
 
 /* Seals plain, part by part, into out, which is empty before; plain is empty afterwards, also on
  * failure: its memory becomes out's. NOT_FOUND (no such key), LIMIT, NOMEM, IO. */
-NODISCARD struct status snapshot_seal(struct keyring *k, uint32_t key_id, struct bytes wrapped_keys,
-                                      struct parts *plain, struct parts *out);
+struct status snapshot_seal(struct keyring *k, uint32_t key_id, struct bytes wrapped_keys,
+                            struct parts *plain, struct parts *out);
 /* Does it begin as a sealed snapshot does? A plain one never does. */
 bool snapshot_is_sealed(struct bytes snapshot);
 /* Reads what stands in the clear. CORRUPT, UNSUPPORTED (of a later version). */
-NODISCARD struct status snapshot_head_read(struct bytes snapshot, struct snapshot_head *out,
-                                           struct errmsg *msg);
+struct status snapshot_head_read(struct bytes snapshot, struct snapshot_head *out,
+                                 struct errmsg *msg);
 /* Appends the whole state to plain. NOT_FOUND (the keyring lacks the key), CORRUPT, NOMEM; plain is
  * unchanged then. */
-NODISCARD struct status snapshot_open(struct keyring *k, const struct snapshot_head *head,
-                                      struct buffer *plain, struct errmsg *msg);
+struct status snapshot_open(struct keyring *k, const struct snapshot_head *head,
+                            struct buffer *plain, struct errmsg *msg);
 
 struct snapshot_reader {
     void *data;
     void (*part)(void *data, struct bytes plain); /* borrowed */
 };
 /* As snapshot_open, with one part in memory at a time. */
-NODISCARD struct status snapshot_read(struct keyring *k, const struct snapshot_head *head,
-                                      const struct snapshot_reader *each, struct errmsg *msg);
+struct status snapshot_read(struct keyring *k, const struct snapshot_head *head,
+                            const struct snapshot_reader *each, struct errmsg *msg);
 
 #endif

@@ -30,33 +30,32 @@ struct cluster_key;
 /* What follows the prefix in the text, or NULL. */
 const char *wrap_after(const char *text, const char *prefix);
 /* Is the text of one of the three forms? INVALID, LIMIT. The message does not name the key. */
-NODISCARD struct status cluster_key_check(const char *from, struct errmsg *msg);
+struct status cluster_key_check(const char *from, struct errmsg *msg);
 
 /* Opens the key. module: the PKCS#11 module to load (NULL: the engine's default); only for
  * pkcs11:. NOT_FOUND, DENIED (open to others), INVALID, UNSUPPORTED (no PKCS#11 engine here),
  * UNAVAILABLE (the token does not answer or lacks the key), IO, NOMEM. */
-NODISCARD struct status cluster_key_open(const char *from, const char *module,
-                                         struct cluster_key **out, struct errmsg *msg);
+struct status cluster_key_open(const char *from, const char *module, struct cluster_key **out,
+                               struct errmsg *msg);
 /* Wipes and frees; NULL is fine. */
 void cluster_key_free(struct cluster_key *c);
 const char *cluster_key_fingerprint(const struct cluster_key *c);
 
 /* Makes a new key file of mode 0600. EXISTS: a key that something may be sealed with is not
  * overwritten. */
-NODISCARD struct status cluster_key_create(const char *path, struct errmsg *msg);
+struct status cluster_key_create(const char *path, struct errmsg *msg);
 
 /* The same as the file's text, which the caller frees with pki_key_free. */
-NODISCARD struct status cluster_key_text_create(char **text, struct errmsg *msg);
+struct status cluster_key_text_create(char **text, struct errmsg *msg);
 /* INVALID unless the text is a cluster key. */
-NODISCARD struct status cluster_key_text_check(const char *text, struct errmsg *msg);
+struct status cluster_key_text_check(const char *text, struct errmsg *msg);
 
 /* Appends the wrapped key. NOMEM, IO; out is unchanged then. */
-NODISCARD struct status cluster_key_wrap(struct cluster_key *c, uint32_t id,
-                                         const struct seal_key *key, struct buffer *out,
-                                         struct errmsg *msg);
+struct status cluster_key_wrap(struct cluster_key *c, uint32_t id, const struct seal_key *key,
+                               struct buffer *out, struct errmsg *msg);
 /* CORRUPT (wrapped by another cluster key, changed, or another id), UNAVAILABLE (the token), NOMEM.
  */
-NODISCARD struct status cluster_key_unwrap(struct cluster_key *c, uint32_t id, struct bytes wrapped,
-                                           struct seal_key *out, struct errmsg *msg);
+struct status cluster_key_unwrap(struct cluster_key *c, uint32_t id, struct bytes wrapped,
+                                 struct seal_key *out, struct errmsg *msg);
 
 #endif

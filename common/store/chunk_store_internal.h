@@ -55,7 +55,7 @@ struct chunk_store {
 };
 
 /* chunk_count.c: counts one more directory. IO. */
-NODISCARD struct status chunk_count_next(struct chunk_store *s, struct errmsg *msg);
+struct status chunk_count_next(struct chunk_store *s, struct errmsg *msg);
 
 /* chunk_files.c */
 struct status chunk_store_fail(const struct chunk_store *s, const char *what, int error,
@@ -64,8 +64,8 @@ struct status chunk_store_fail(const struct chunk_store *s, const char *what, in
 size_t chunk_files_of(const struct chunk_store *s, const struct digest *digest,
                       struct chunk_file out[2]);
 /* CORRUPT: the name is of another cluster. UNAVAILABLE: the data key is not known yet. NOMEM. */
-NODISCARD struct status chunk_file_digest(const struct chunk_store *s, const struct chunk_file *f,
-                                          struct digest *out);
+struct status chunk_file_digest(const struct chunk_store *s, const struct chunk_file *f,
+                                struct digest *out);
 /* False when there is no such file. */
 bool chunk_file_stat(const struct chunk_store *s, const struct chunk_file *f, struct stat *out);
 /* Whether the file was last put or renewed before that Unix time. */
@@ -86,19 +86,17 @@ struct status chunk_file_remove(struct chunk_store *s, const struct chunk_file *
 struct status chunk_file_remove_older(struct chunk_store *s, const struct chunk_file *f,
                                       uint64_t before_ms, uint64_t *bytes, struct errmsg *msg);
 /* Replaces what out holds by the verified chunk. As chunk_store_read. */
-NODISCARD struct status chunk_file_read(const struct chunk_store *s, const struct chunk_file *f,
-                                        const struct digest *digest, struct buffer *out,
-                                        struct errmsg *msg);
+struct status chunk_file_read(const struct chunk_store *s, const struct chunk_file *f,
+                              const struct digest *digest, struct buffer *out, struct errmsg *msg);
 /* Appends the content of the chunk's encrypted file. NOT_FOUND (the key), NOMEM. */
-NODISCARD struct status chunk_file_seal(const struct chunk_store *s, uint32_t key_id,
-                                        const struct digest *digest, struct bytes data,
-                                        struct buffer *out);
+struct status chunk_file_seal(const struct chunk_store *s, uint32_t key_id,
+                              const struct digest *digest, struct bytes data, struct buffer *out);
 /* Calls fn for every chunk file in that folder; stops at its first failure. Other names are left
  * alone. */
 typedef struct status (*chunk_file_fn)(struct chunk_store *s, const struct chunk_file *f, void *arg,
                                        struct errmsg *msg);
-NODISCARD struct status chunk_files_each(struct chunk_store *s, unsigned folder, chunk_file_fn fn,
-                                         void *arg, struct errmsg *msg);
+struct status chunk_files_each(struct chunk_store *s, unsigned folder, chunk_file_fn fn, void *arg,
+                               struct errmsg *msg);
 
 /* chunk_conversion.c: reads the result of the last conversion, if there is a valid one. */
 void chunk_conversion_load(struct chunk_store *s);

@@ -31,15 +31,14 @@ struct chunk_list {
 
 /* LIMIT for more than PACKAGE_BYTES_MAX, IO, NOMEM. *out is written only on success and closed with
  * chunk_list_close. */
-NODISCARD struct status chunk_list_of_bytes(struct bytes from, struct chunk_list *out,
-                                            struct errmsg *msg);
-NODISCARD struct status chunk_list_of_package(const struct package *p, struct chunk_list *out,
-                                              struct errmsg *msg);
+struct status chunk_list_of_bytes(struct bytes from, struct chunk_list *out, struct errmsg *msg);
+struct status chunk_list_of_package(const struct package *p, struct chunk_list *out,
+                                    struct errmsg *msg);
 void chunk_list_close(struct chunk_list *l);
 
 /* Replaces what out holds by chunk number index (from 0, within the package). IO, NOMEM. */
-NODISCARD struct status chunk_of_package(const struct package *p, size_t index, struct buffer *out,
-                                         struct errmsg *msg);
+struct status chunk_of_package(const struct package *p, size_t index, struct buffer *out,
+                               struct errmsg *msg);
 
 struct chunk_store;
 struct payload_names;
@@ -47,15 +46,15 @@ struct payload_names;
 /* Opens the folder, making it when it is not there, and removes what an interrupted put left.
  * bytes_max bounds all chunks together; what is there may exceed it, then nothing more is taken.
  * IO, DENIED, NOMEM. */
-NODISCARD struct status chunk_store_open(struct chunk_store **out, const char *folder,
-                                         uint64_t bytes_max, struct errmsg *msg);
+struct status chunk_store_open(struct chunk_store **out, const char *folder, uint64_t bytes_max,
+                               struct errmsg *msg);
 /* The same for a store that may be large. It counts only the first few thousand chunks. Until
  * chunk_store_count has counted the rest, the census is low and the bytes are a high estimate. */
-NODISCARD struct status chunk_store_open_uncounted(struct chunk_store **out, const char *folder,
-                                                   uint64_t bytes_max, struct errmsg *msg);
+struct status chunk_store_open_uncounted(struct chunk_store **out, const char *folder,
+                                         uint64_t bytes_max, struct errmsg *msg);
 /* On one thread at a time. CANCELED, IO; a further call goes on from there. */
-NODISCARD struct status chunk_store_count(struct chunk_store *s, const atomic_bool *canceled,
-                                          struct errmsg *msg);
+struct status chunk_store_count(struct chunk_store *s, const atomic_bool *canceled,
+                                struct errmsg *msg);
 bool chunk_store_is_counted(const struct chunk_store *s);
 void chunk_store_close(struct chunk_store *s); /* frees s; NULL is fine */
 /* From now on every write leaves disk_floor_bytes free. Call it before other threads use the
@@ -67,8 +66,8 @@ uint64_t chunk_store_disk_available(const struct chunk_store *s);
 /* Stores a chunk; OK when it is there already. On return it is on disk. CORRUPT when the bytes have
  * another digest, INVALID when empty, LIMIT when longer than CHUNK_BYTES or the store (or the disk)
  * is full, IO. Unchanged after a failure. */
-NODISCARD struct status chunk_store_put(struct chunk_store *s, const struct digest *digest,
-                                        struct bytes data, struct errmsg *msg);
+struct status chunk_store_put(struct chunk_store *s, const struct digest *digest, struct bytes data,
+                              struct errmsg *msg);
 /* The same for up to CHUNK_BATCH_MAX chunks, which share the waits for the disk. */
 struct chunk_write {
     struct digest digest;
@@ -90,21 +89,19 @@ uint64_t chunk_store_bytes_before(const struct chunk_store *s, const struct dige
 /* Replaces what out holds by the chunk. NOT_FOUND. CORRUPT when the disk has damaged it: the
  * chunk then counts as missing, so that it can be fetched and put again. UNAVAILABLE: its data key
  * is not known, and the store does not encrypt yet. */
-NODISCARD struct status chunk_store_get(struct chunk_store *s, const struct digest *digest,
-                                        struct buffer *out, struct errmsg *msg);
+struct status chunk_store_get(struct chunk_store *s, const struct digest *digest,
+                              struct buffer *out, struct errmsg *msg);
 /* The same, but a damaged chunk is left where it is, and no miss is counted. */
-NODISCARD struct status chunk_store_read(const struct chunk_store *s, const struct digest *digest,
-                                         struct buffer *out, struct errmsg *msg);
+struct status chunk_store_read(const struct chunk_store *s, const struct digest *digest,
+                               struct buffer *out, struct errmsg *msg);
 /* The same for a caller that verifies the data in another way: it may be damaged. */
-NODISCARD struct status chunk_store_read_unverified(const struct chunk_store *s,
-                                                    const struct digest *digest, struct buffer *out,
-                                                    struct errmsg *msg);
+struct status chunk_store_read_unverified(const struct chunk_store *s, const struct digest *digest,
+                                          struct buffer *out, struct errmsg *msg);
 /* Removes every chunk that keep does not want. *removed_bytes may be NULL. IO for the first that
  * could not be removed. */
-NODISCARD struct status chunk_store_collect(struct chunk_store *s,
-                                            bool (*keep)(void *data, const struct digest *digest),
-                                            void *data, uint64_t *removed_bytes,
-                                            struct errmsg *msg);
+struct status chunk_store_collect(struct chunk_store *s,
+                                  bool (*keep)(void *data, const struct digest *digest), void *data,
+                                  uint64_t *removed_bytes, struct errmsg *msg);
 
 /* The same in parts, for an owner that has other things to do: one of the store's folders each
  * time, and only chunks that were put and renewed before a time. The owner fills the first three
@@ -117,8 +114,8 @@ struct chunk_collection {
     uint64_t seen, removed_bytes;
 };
 /* IO for the first chunk that could not be removed; the rest of that folder is left out. */
-NODISCARD struct status chunk_store_collect_part(struct chunk_store *s, struct chunk_collection *c,
-                                                 struct errmsg *msg);
+struct status chunk_store_collect_part(struct chunk_store *s, struct chunk_collection *c,
+                                       struct errmsg *msg);
 
 /* Lets the store read encrypted chunks. names, with its keyring, is borrowed for the store's life.
  * Call it before other threads use the store. */
@@ -133,8 +130,8 @@ struct chunk_key_rule {
 };
 /* Rewrites the chunks that are unencrypted or under such a key, in a store that encrypts. A damaged
  * chunk is removed and counts as a miss. CANCELED, NOMEM, and the errors of a put. */
-NODISCARD struct status chunk_store_convert(struct chunk_store *s, struct chunk_key_rule rule,
-                                            const atomic_bool *canceled, struct errmsg *msg);
+struct status chunk_store_convert(struct chunk_store *s, struct chunk_key_rule rule,
+                                  const atomic_bool *canceled, struct errmsg *msg);
 /* Whether a conversion has nothing to do. Do not call it during a conversion. */
 bool chunk_store_is_converted(const struct chunk_store *s, struct chunk_key_rule rule);
 /* old_key is an upper bound: it may include chunks that have been removed. */
@@ -156,6 +153,6 @@ struct chunk_reader {
     size_t next;
     struct buffer buffer;
 };
-NODISCARD struct status chunk_reader_read(void *reader, struct bytes *piece, struct errmsg *msg);
+struct status chunk_reader_read(void *reader, struct bytes *piece, struct errmsg *msg);
 
 #endif

@@ -9,15 +9,15 @@
 #include "common/status.h"
 
 /* The digest of the parts, one behind the other. NOMEM when OpenSSL has none. */
-NODISCARD struct status digest_of(const struct bytes *parts, size_t count, struct digest *out);
+struct status digest_of(const struct bytes *parts, size_t count, struct digest *out);
 
 /* The same for bytes that come in parts. Zeros are a digester that has seen nothing, and so is one
  * that has finished. NOMEM. */
 struct digester {
     struct evp_md_ctx_st *sha;
 };
-NODISCARD struct status digester_add(struct digester *d, struct bytes part);
-NODISCARD struct status digester_finish(struct digester *d, struct digest *out);
+struct status digester_add(struct digester *d, struct bytes part);
+struct status digester_finish(struct digester *d, struct digest *out);
 void digester_close(struct digester *d);
 
 #endif

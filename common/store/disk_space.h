@@ -26,8 +26,8 @@ bool disk_is_short(int fd, uint64_t bytes_min, struct disk_room *out);
 uint64_t disk_floor_bytes(uint64_t total_bytes, uint64_t raft_free_min);
 /* LIMIT if writing so many bytes would leave less than the floor on the directory's filesystem. A
  * filesystem that reports no size passes. */
-NODISCARD struct status disk_floor_check(const char *directory, uint64_t raft_free_min,
-                                         uint64_t bytes, struct errmsg *msg);
+struct status disk_floor_check(const char *directory, uint64_t raft_free_min, uint64_t bytes,
+                               struct errmsg *msg);
 /* The free space below which the alert disk_low fires, for a disk whose refusals begin at the
  * floor. */
 uint64_t disk_alert_bytes(uint64_t total_bytes, uint64_t floor_bytes);

@@ -36,7 +36,7 @@ struct image_lists image_lists_stored(uint64_t bytes, struct bytes fixed, struct
                                       uint32_t content_chunks);
 uint32_t image_lists_chunks(const struct image_lists *l);
 /* Whether the size, the number of chunks and the number of lists agree. LIMIT, INVALID. */
-NODISCARD struct status image_lists_check(const struct image_lists *l, struct errmsg *msg);
+struct status image_lists_check(const struct image_lists *l, struct errmsg *msg);
 
 struct image_chunk {
     struct digest digest;
@@ -52,17 +52,16 @@ struct image_map {
 };
 
 /* Reads a map: open, take each list in any order, then finish. LIMIT, INVALID, NOMEM. */
-NODISCARD struct status image_map_open(struct image_map *m, const struct image_lists *l);
+struct status image_map_open(struct image_map *m, const struct image_lists *l);
 /* CORRUPT when the list has the wrong length. */
-NODISCARD struct status image_map_take_list(struct image_map *m, uint32_t index, struct bytes list);
+struct status image_map_take_list(struct image_map *m, uint32_t index, struct bytes list);
 /* Computes the offsets. CORRUPT when a size is out of range or the sum is not the image's size. */
-NODISCARD struct status image_map_finish(struct image_map *m);
+struct status image_map_finish(struct image_map *m);
 void image_map_close(struct image_map *m);
 
 uint32_t image_map_lists(const struct image_map *m);
 /* Replaces what out holds by a list chunk. NOMEM. */
-NODISCARD struct status image_map_list(const struct image_map *m, uint32_t index,
-                                       struct buffer *out);
+struct status image_map_list(const struct image_map *m, uint32_t index, struct buffer *out);
 /* The index of the chunk that holds the byte at offset, which is within the image. */
 uint32_t image_map_find(const struct image_map *m, uint64_t offset);
 

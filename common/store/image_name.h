@@ -17,7 +17,7 @@
 #include "common/store/image_map.h"
 
 /* Computes the digest of the second kind. The chunks must be content-defined. NOMEM. */
-NODISCARD struct status image_name_of_map(const struct image_map *m, struct digest *out);
+struct status image_name_of_map(const struct image_map *m, struct digest *out);
 /* Whether the digest is that of these lists. */
 bool image_name_is_of_lists(const struct digest *digest, const struct image_lists *l);
 

@@ -59,7 +59,7 @@ struct package_inventory {
 /* Ignores a package without a name or a version, or with characters that no registry allows. */
 void package_inventory_add(struct package_inventory *p, const struct package_line *line);
 /* Appends the text to out, and closes p in any case. NOMEM. */
-NODISCARD struct status package_inventory_finish(struct package_inventory *p, struct buffer *out);
+struct status package_inventory_finish(struct package_inventory *p, struct buffer *out);
 
 struct package_summary {
     uint32_t packages;
@@ -69,8 +69,8 @@ struct package_summary {
 };
 
 /* Checks a text from outside. INVALID with the line's number, LIMIT. */
-NODISCARD struct status package_inventory_check(struct bytes text, struct package_summary *out,
-                                                struct errmsg *msg);
+struct status package_inventory_check(struct bytes text, struct package_summary *out,
+                                      struct errmsg *msg);
 /* Reads the next line of a checked text, and moves *rest past it. False at the end. */
 bool package_inventory_next(struct bytes *rest, struct package_line *out);
 

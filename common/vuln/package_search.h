@@ -13,13 +13,11 @@
 void package_search_file(int root, const char *path, struct package_inventory *to);
 /* Both append the inventory's text to out. NOMEM. Lock files do not count here: they say nothing
  * about what is installed. */
-NODISCARD struct status package_search_image(int root, struct buffer *out);
+struct status package_search_image(int root, struct buffer *out);
 /* Reads the system's package database, and what pip and npm install for all users. CANCELED soon
  * after another thread sets *cancel; the text is incomplete then. */
-NODISCARD struct status package_search_node(int root, const atomic_bool *cancel,
-                                            struct buffer *out);
+struct status package_search_node(int root, const atomic_bool *cancel, struct buffer *out);
 /* Searches all of an instance's root, with the same cancellation. */
-NODISCARD struct status package_search_root(int root, const atomic_bool *cancel,
-                                            struct buffer *out);
+struct status package_search_root(int root, const atomic_bool *cancel, struct buffer *out);
 
 #endif

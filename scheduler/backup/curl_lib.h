@@ -30,11 +30,11 @@ struct curl_lib {
 extern struct curl_lib curl_lib;
 
 /* Loads and initializes the library. UNSUPPORTED: it is not installed. */
-NODISCARD struct status curl_lib_load(struct errmsg *msg);
+struct status curl_lib_load(struct errmsg *msg);
 /* Puts a CA's text into a file in memory, for CURLOPT_CAINFO: libcurl takes no text before 7.77.
  * The caller closes *fd after the last request. IO. */
 enum { CURL_LIB_CA_PATH_BYTES = 32 };
-NODISCARD struct status curl_lib_ca_file(const char *text, int *fd,
-                                         char path[CURL_LIB_CA_PATH_BYTES], struct errmsg *msg);
+struct status curl_lib_ca_file(const char *text, int *fd, char path[CURL_LIB_CA_PATH_BYTES],
+                               struct errmsg *msg);
 
 #endif

@@ -14,10 +14,10 @@ struct instance_role {
 
 /* Replaces *c if it expires soon; libcurl must be loaded. While *c is valid, a failure of the
  * service is not an error. INVALID, UNAVAILABLE, CORRUPT, NOMEM. */
-NODISCARD struct status instance_role_refresh(struct instance_role *r, uint64_t now_ms,
-                                              struct s3_credentials *c, struct errmsg *msg);
+struct status instance_role_refresh(struct instance_role *r, uint64_t now_ms,
+                                    struct s3_credentials *c, struct errmsg *msg);
 /* Decodes the service's JSON document. CORRUPT. */
-NODISCARD struct status instance_role_parse(struct bytes document, struct s3_credentials *out,
-                                            uint64_t *expires_ms, struct errmsg *msg);
+struct status instance_role_parse(struct bytes document, struct s3_credentials *out,
+                                  uint64_t *expires_ms, struct errmsg *msg);
 
 #endif

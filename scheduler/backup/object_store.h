@@ -38,52 +38,49 @@ struct object_actor {
 struct object_run;
 
 /* Begins a run for the backup of that name. t and name are borrowed. As target_list. */
-NODISCARD struct status object_run_open(struct object_run **out, struct target *t, const char *name,
-                                        struct object_actor actor, struct errmsg *msg);
+struct status object_run_open(struct object_run **out, struct target *t, const char *name,
+                              struct object_actor actor, struct errmsg *msg);
 /* A failed run that has uploaded objects leaves its marker, so that the next run reuses them. NULL
  * is fine. */
 void object_run_close(struct object_run *r);
 /* Adds the object with that ID to the run's table, if the target has a reusable copy. */
-NODISCARD struct status object_run_reuse(struct object_run *r, const uint8_t *id, bool *reused,
-                                         struct errmsg *msg);
+struct status object_run_reuse(struct object_run *r, const uint8_t *id, bool *reused,
+                               struct errmsg *msg);
 /* The same for an intact copy of any age, which is uploaded again. */
-NODISCARD struct status object_run_rescue(struct object_run *r, const uint8_t *id, bool *reused,
-                                          struct errmsg *msg);
+struct status object_run_rescue(struct object_run *r, const uint8_t *id, bool *reused,
+                                struct errmsg *msg);
 /* Uploads an object, and adds it to the run's table. */
-NODISCARD struct status object_run_put(struct object_run *r, const uint8_t *id,
-                                       struct bytes content, struct errmsg *msg);
+struct status object_run_put(struct object_run *r, const uint8_t *id, struct bytes content,
+                             struct errmsg *msg);
 /* The table is borrowed until the next call. */
 struct backup_objects object_run_table(const struct object_run *r);
 /* Commits the upload of the backup's file. CONFLICT: the run was taken for abandoned. */
-NODISCARD struct status object_run_commit(struct object_run *r, struct target_upload *file,
-                                          struct errmsg *msg);
+struct status object_run_commit(struct object_run *r, struct target_upload *file,
+                                struct errmsg *msg);
 
 /* Removes the markers of abandoned runs, which include the actor's earlier runs and those of former
  * leaders, and then the objects that no backup names. Continues past files that are locked. */
-NODISCARD struct status object_store_sweep(struct target *t, struct object_actor actor,
-                                           struct errmsg *msg);
+struct status object_store_sweep(struct target *t, struct object_actor actor, struct errmsg *msg);
 
 /* Raises *keep so far that target_retain spares the newest backup of each kind that passes
  * object_store_check, if there is one. As target_list. */
-NODISCARD struct status object_store_keep_intact(struct target *t,
-                                                 const struct target_list *backups,
-                                                 bool kinds_apart, size_t *keep,
-                                                 struct errmsg *msg);
+struct status object_store_keep_intact(struct target *t, const struct target_list *backups,
+                                       bool kinds_apart, size_t *keep, struct errmsg *msg);
 /* Checks that these backups' objects exist, have their sizes, and are not marked as damaged. First
  * unmarks the objects that are intact. CORRUPT names the newest backup that fails; latest is an
  * entry of the list, or NULL. Also as target_list. */
-NODISCARD struct status object_store_check(struct target *t, const struct target_list *backups,
-                                           const struct target_entry *latest, bool *latest_damaged,
-                                           struct errmsg *msg);
+struct status object_store_check(struct target *t, const struct target_list *backups,
+                                 const struct target_entry *latest, bool *latest_damaged,
+                                 struct errmsg *msg);
 
 /* Reads the table from the beginning of a backup. The caller closes out, also after a failure. As
  * target_get and backup_reader_open. */
-NODISCARD struct status object_store_table(struct target *t, const char *name,
-                                           struct backup_objects *out, struct errmsg *msg);
+struct status object_store_table(struct target *t, const char *name, struct backup_objects *out,
+                                 struct errmsg *msg);
 /* Appends an object to out, and checks its digest. CORRUPT: this object is missing, damaged or
  * unreadable. If only reading shows the damage, tries to mark the object, so that no run reuses it.
  * UNAVAILABLE, CANCELED, NOMEM. */
-NODISCARD struct status object_store_get(struct target *t, const struct backup_object *o,
-                                         struct buffer *out, struct errmsg *msg);
+struct status object_store_get(struct target *t, const struct backup_object *o, struct buffer *out,
+                               struct errmsg *msg);
 
 #endif

@@ -23,42 +23,37 @@ struct s3_upload {
     char etag[S3_ETAG_BYTES]; /* of the last part */
 };
 
-NODISCARD struct status s3_open(struct s3 **out, const struct config_backup *config,
-                                const atomic_bool *canceled, struct errmsg *msg);
+struct status s3_open(struct s3 **out, const struct config_backup *config,
+                      const atomic_bool *canceled, struct errmsg *msg);
 void s3_close(struct s3 *s); /* NULL is fine */
-NODISCARD struct status s3_list(struct s3 *s, const char *start, struct target_visitor v,
-                                struct errmsg *msg);
-NODISCARD struct status s3_put(struct s3 *s, const char *name, int fd, uint64_t bytes,
-                               struct errmsg *msg);
+struct status s3_list(struct s3 *s, const char *start, struct target_visitor v, struct errmsg *msg);
+struct status s3_put(struct s3 *s, const char *name, int fd, uint64_t bytes, struct errmsg *msg);
 /* Uploads the first bytes of the file as the next part. */
-NODISCARD struct status s3_upload_part(struct s3 *s, struct s3_upload *u, int fd, uint64_t bytes,
-                                       struct errmsg *msg);
-NODISCARD struct status s3_upload_complete(struct s3 *s, struct s3_upload *u, struct errmsg *msg);
+struct status s3_upload_part(struct s3 *s, struct s3_upload *u, int fd, uint64_t bytes,
+                             struct errmsg *msg);
+struct status s3_upload_complete(struct s3 *s, struct s3_upload *u, struct errmsg *msg);
 /* Aborts the upload unless it is complete. */
 void s3_upload_close(struct s3 *s, struct s3_upload *u);
 /* As target_get_start; with 0 bytes, as target_get. */
-NODISCARD struct status s3_get(struct s3 *s, const char *name, size_t bytes,
-                               struct backup_sink sink, struct errmsg *msg);
-NODISCARD struct status s3_remove(struct s3 *s, const char *name, struct errmsg *msg);
+struct status s3_get(struct s3 *s, const char *name, size_t bytes, struct backup_sink sink,
+                     struct errmsg *msg);
+struct status s3_remove(struct s3 *s, const char *name, struct errmsg *msg);
 /* Checks that the credentials can write and read under the prefix, with a small object that is then
  * deleted. */
-NODISCARD struct status s3_probe(struct s3 *s, struct errmsg *msg);
+struct status s3_probe(struct s3 *s, struct errmsg *msg);
 /* Sets *ms as s3_versions_expiry_ms does, unless the bucket has no rules or refuses to show
  * them. */
-NODISCARD struct status s3_expiry_ms(struct s3 *s, const char *start, uint64_t *ms,
-                                     struct errmsg *msg);
+struct status s3_expiry_ms(struct s3 *s, const char *start, uint64_t *ms, struct errmsg *msg);
 /* Finds the old versions of deleted backups. The caller sets the inputs of v (s3_versions.h). */
 struct s3_versions;
-NODISCARD struct status s3_versions_find(const struct config_backup *config,
-                                         const atomic_bool *canceled, struct s3_versions *v,
-                                         struct errmsg *msg);
+struct status s3_versions_find(const struct config_backup *config, const atomic_bool *canceled,
+                               struct s3_versions *v, struct errmsg *msg);
 
 /* s3_list.c: the part of ListObjectsV2's answer that we need; a bounded decoder of outside bytes.
  * prefix: v gets the rest of each key that begins with it. token is empty on the last
  * page. CORRUPT, LIMIT, NOMEM. */
-NODISCARD struct status s3_list_parse(struct bytes answer, const char *prefix,
-                                      struct target_visitor v, char token[S3_TOKEN_BYTES_MAX],
-                                      struct errmsg *msg);
+struct status s3_list_parse(struct bytes answer, const char *prefix, struct target_visitor v,
+                            char token[S3_TOKEN_BYTES_MAX], struct errmsg *msg);
 /* Finds the text between the first <name> and </name>. */
 bool s3_element_find(struct bytes in, const char *name, struct bytes *out);
 /* The text of the answer's first element of that name; empty when there is none. For messages. */
@@ -76,16 +71,14 @@ struct s3_credentials {
     char session_token[S3_SESSION_BYTES_MAX + 1]; /* empty: none */
 };
 /* INVALID, LIMIT, and for a file DENIED, NOT_FOUND, IO. */
-NODISCARD struct status s3_credentials_read(const char *path, struct s3_credentials *out,
-                                            struct errmsg *msg);
-NODISCARD struct status s3_credentials_parse(const char *path, const char *text, size_t size,
-                                             struct s3_credentials *out, struct errmsg *msg);
+struct status s3_credentials_read(const char *path, struct s3_credentials *out, struct errmsg *msg);
+struct status s3_credentials_parse(const char *path, const char *text, size_t size,
+                                   struct s3_credentials *out, struct errmsg *msg);
 /* Returns the text that a schedule stores, which the caller wipes and frees. */
 char *s3_credentials_format(const struct s3_credentials *c);
 /* Reads the text of a schedule. In a result of s3_credentials_format, quotes and # belong to the
  * keys. */
-NODISCARD struct status s3_credentials_load(const char *text, struct s3_credentials *out,
-                                            struct errmsg *msg);
+struct status s3_credentials_load(const char *text, struct s3_credentials *out, struct errmsg *msg);
 
 /* Identifies formatted credentials or a CA's text, so that a client can ask whether the cluster has
  * the same text without sending it. */

@@ -18,7 +18,7 @@ struct s3_request {
 
 /* Signs the request with its headers, each "Name: value", and appends Host, the x-amz- headers and
  * Authorization. The caller frees the list, also after NOMEM. */
-NODISCARD struct status s3_sign(const struct s3_request *r, const struct s3_credentials *c,
-                                struct curl_slist **headers);
+struct status s3_sign(const struct s3_request *r, const struct s3_credentials *c,
+                      struct curl_slist **headers);
 
 #endif

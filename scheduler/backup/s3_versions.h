@@ -32,8 +32,8 @@ uint32_t s3_versions_rule_days(struct bytes lifecycle, const char *key_prefix);
 uint64_t s3_versions_expiry_ms(struct bytes lifecycle, const char *key_prefix);
 /* Adds a page of ListObjectVersions. prefix precedes the backups' names in keys. UNSUPPORTED for
  * another document; CORRUPT. */
-NODISCARD struct status s3_versions_parse(struct s3_versions *v, struct bytes page,
-                                          const char *prefix, struct errmsg *msg);
+struct status s3_versions_parse(struct s3_versions *v, struct bytes page, const char *prefix,
+                                struct errmsg *msg);
 /* Writes the problem and its remedy, or an empty text if there is no problem. */
 void s3_versions_explain(const struct s3_versions *v, char *out, size_t size);
 

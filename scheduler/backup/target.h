@@ -60,9 +60,9 @@ struct target_visitor {
 
 /* Reads the credentials file when there is one. canceled: once it is set, what is under way fails
  * soon; borrowed. INVALID, DENIED (a credentials file that others may read), NOT_FOUND, NOMEM. */
-NODISCARD struct status target_open(struct target **out, const struct config_backup *config,
-                                    const struct name *cluster, const atomic_bool *canceled,
-                                    struct errmsg *msg);
+struct status target_open(struct target **out, const struct config_backup *config,
+                          const struct name *cluster, const atomic_bool *canceled,
+                          struct errmsg *msg);
 void target_close(struct target *t); /* frees t; NULL is fine */
 const struct name *target_cluster(const struct target *t);
 
@@ -78,14 +78,14 @@ void target_set_time(struct target *t, uint64_t now_ms);
 void target_use_floor(struct target *t, const char *data, uint64_t raft_free_min);
 /* Lowers *ms to the age up to which a file whose path begins with `start` outlasts a new backup,
  * if a lifecycle rule of the bucket deletes such files. UNAVAILABLE, CANCELED. */
-NODISCARD struct status target_reuse_ms(struct target *t, const char *start, uint64_t *ms,
-                                        struct errmsg *msg);
+struct status target_reuse_ms(struct target *t, const char *start, uint64_t *ms,
+                              struct errmsg *msg);
 
 /* Checks that a backup could be written; looks at folders only, not at buckets. DENIED, NOT_FOUND,
  * IO. */
-NODISCARD struct status target_try(struct target *t, struct errmsg *msg);
+struct status target_try(struct target *t, struct errmsg *msg);
 /* UNAVAILABLE, DENIED, NOT_FOUND, IO, LIMIT. */
-NODISCARD struct status target_list(struct target *t, struct target_list *out, struct errmsg *msg);
+struct status target_list(struct target *t, struct target_list *out, struct errmsg *msg);
 void target_list_close(struct target_list *l);
 /* Returns the age of the newest backup; UINT64_MAX without any. Names with a time in the future,
  * from a clock that was ahead, do not count. */
@@ -100,42 +100,41 @@ const struct target_entry *target_list_latest(const struct target_list *l, uint6
 size_t target_list_since(const struct target_list *l, uint64_t since_ms);
 /* Visits the files whose path begins with `start`, which may have a directory. The visitor gets
  * the rest of each path. A missing directory inside the target is empty. As target_list. */
-NODISCARD struct status target_visit(struct target *t, const char *start, struct target_visitor v,
-                                     struct errmsg *msg);
+struct status target_visit(struct target *t, const char *start, struct target_visitor v,
+                           struct errmsg *msg);
 /* Stores a file; the target then has all of it or nothing. */
-NODISCARD struct status target_put(struct target *t, const char *path, struct bytes content,
-                                   struct errmsg *msg);
+struct status target_put(struct target *t, const char *path, struct bytes content,
+                         struct errmsg *msg);
 /* The same for a stream of at most about bytes_max. A bucket's upload holds one part in memory.
  * Closing an upload without a commit discards it; NULL is fine. */
-NODISCARD struct status target_upload_open(struct target_upload **out, struct target *t,
-                                           const char *path, uint64_t bytes_max,
-                                           struct errmsg *msg);
+struct status target_upload_open(struct target_upload **out, struct target *t, const char *path,
+                                 uint64_t bytes_max, struct errmsg *msg);
 struct backup_sink target_upload_sink(struct target_upload *u);
-NODISCARD struct status target_upload_commit(struct target_upload *u, struct errmsg *msg);
+struct status target_upload_commit(struct target_upload *u, struct errmsg *msg);
 void target_upload_close(struct target_upload *u);
 /* Passes a file to the sink, whose failure ends the download and is returned. As target_list. */
-NODISCARD struct status target_get(struct target *t, const char *path, struct backup_sink sink,
-                                   struct errmsg *msg);
+struct status target_get(struct target *t, const char *path, struct backup_sink sink,
+                         struct errmsg *msg);
 /* The same, but asks a bucket only for the first bytes. The sink may still get more. */
-NODISCARD struct status target_get_start(struct target *t, const char *path, size_t bytes,
-                                         struct backup_sink sink, struct errmsg *msg);
+struct status target_get_start(struct target *t, const char *path, size_t bytes,
+                               struct backup_sink sink, struct errmsg *msg);
 /* Removes the oldest backups made since then until `keep` are left, and takes them out of the list.
  * Where the configuration wants payloads, those with and those without count apart. `stored` was
  * stored just now: where a clock was, or is, wrong, it may be the oldest by its name, and names of
  * the future go first. */
-NODISCARD struct status target_retain(struct target *t, struct target_list *l, uint64_t since_ms,
-                                      size_t keep, const char *stored, struct errmsg *msg);
+struct status target_retain(struct target *t, struct target_list *l, uint64_t since_ms, size_t keep,
+                            const char *stored, struct errmsg *msg);
 /* Removes backups with payloads that were made since then and whose time is over, and takes
  * them out of the list. The newest stays whatever its age, unless it is older than one that lies
  * elsewhere, of elsewhere_ms (0: there is none); one of the future is not it, nor is a twin. */
-NODISCARD struct status target_expire(struct target *t, struct target_list *l, uint64_t since_ms,
-                                      uint64_t now_ms, uint64_t elsewhere_ms, struct errmsg *msg);
+struct status target_expire(struct target *t, struct target_list *l, uint64_t since_ms,
+                            uint64_t now_ms, uint64_t elsewhere_ms, struct errmsg *msg);
 /* Notes that this scheduler uses the target, and tells whether others do, too; a bucket is always
  * shared. */
-NODISCARD struct status target_use(struct target *t, const struct name *scheduler, bool *shared,
-                                   struct errmsg *msg);
+struct status target_use(struct target *t, const struct name *scheduler, bool *shared,
+                         struct errmsg *msg);
 /* Removes a file. A missing file is fine. */
-NODISCARD struct status target_remove(struct target *t, const char *name, struct errmsg *msg);
+struct status target_remove(struct target *t, const char *name, struct errmsg *msg);
 
 void target_name(const struct name *cluster, uint64_t time_ms, uint64_t index, bool payloads,
                  char out[TARGET_NAME_BYTES]);
@@ -148,6 +147,6 @@ bool target_name_parse(const struct name *cluster, const char *name, size_t size
 /* The same for a backup of any cluster, whose name it also gives. */
 bool target_name_split(const char *name, struct name *cluster, struct target_entry *out);
 /* Adds an entry. NOMEM, LIMIT. */
-NODISCARD struct status target_list_add(struct target_list *l, const struct target_entry *e);
+struct status target_list_add(struct target_list *l, const struct target_entry *e);
 
 #endif

@@ -23,6 +23,6 @@ struct url_parts {
 
 /* INVALID; UNSUPPORTED without libcurl. *out is all zeros then. A message never quotes the URL,
  * which may have a password. */
-NODISCARD struct status url_parts_read(const char *url, struct url_parts *out, struct errmsg *msg);
+struct status url_parts_read(const char *url, struct url_parts *out, struct errmsg *msg);
 
 #endif

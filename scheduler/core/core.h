@@ -210,8 +210,8 @@ bool core_admit(struct core *c, struct core_time now, uint64_t peer, const struc
 bool core_admit_nested(struct core *c, struct core_time now, uint64_t peer,
                        const struct message *m);
 /* Whether the peer may go on reading that function's log. DENIED, with the reason. */
-NODISCARD struct status core_may_follow(struct core *c, struct core_time now, uint64_t peer,
-                                        const char *function, struct errmsg *msg);
+struct status core_may_follow(struct core *c, struct core_time now, uint64_t peer,
+                              const char *function, struct errmsg *msg);
 /* The mode in force: enum access_mode. */
 uint32_t core_access_mode(const struct core *c);
 
@@ -225,14 +225,14 @@ struct core_storing {
 };
 /* Checks a spawn before its input is stored in a payload file. spawn has payload_bytes in place of
  * the input. Returns the error with which core_receive would refuse the spawn now. */
-NODISCARD struct status core_spawn_check(struct core *c, struct core_time now, uint64_t peer,
-                                         const struct spawn *spawn,
-                                         const struct core_storing *storing, struct errmsg *msg);
+struct status core_spawn_check(struct core *c, struct core_time now, uint64_t peer,
+                               const struct spawn *spawn, const struct core_storing *storing,
+                               struct errmsg *msg);
 /* Checks an output of that size before it is stored in a payload file. LIMIT: its namespace has
  * reached its bound. CONFLICT: the invocation has ended, so nobody needs the output. */
-NODISCARD struct status core_output_check(struct core *c, struct core_time now,
-                                          struct id128 invocation, uint64_t bytes,
-                                          const struct core_storing *storing, struct errmsg *msg);
+struct status core_output_check(struct core *c, struct core_time now, struct id128 invocation,
+                                uint64_t bytes, const struct core_storing *storing,
+                                struct errmsg *msg);
 /* Returns the function of an invocation, valid until the next event; "": it is unknown. */
 const char *core_invocation_function(const struct core *c, struct id128 invocation);
 
@@ -262,8 +262,8 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
 /* Asked by the leader before it proposes a piece of a backup: with the last one, the functions must
  * be such as a deploy lets in, and the time one that can be. INVALID or LIMIT, naming the function
  * and the field; NOMEM. What cannot be read is for the apply to refuse. */
-NODISCARD struct status core_restore_judge(const struct core *c, const struct command_restore *p,
-                                           struct errmsg *msg);
+struct status core_restore_judge(const struct core *c, const struct command_restore *p,
+                                 struct errmsg *msg);
 /* Reports the end of a proposal of this core. */
 void core_proposed(struct core *c, struct core_time now, uint64_t ticket, struct status s,
                    uint64_t index);
@@ -291,16 +291,16 @@ void core_submit(struct core *c, struct core_time now, const struct command *cmd
  * durable invocation. core_pin answers NULL when out of memory or while another pin is held. */
 struct core_pin;
 struct core_pin *core_pin(struct core *c);
-NODISCARD struct status core_pin_encode(const struct core_pin *p, struct parts *out);
+struct status core_pin_encode(const struct core_pin *p, struct parts *out);
 /* Likewise, for a backup: without markers. */
-NODISCARD struct status core_pin_encode_work(const struct core_pin *p, struct parts *out);
+struct status core_pin_encode_work(const struct core_pin *p, struct parts *out);
 /* Likewise, as if there were no invocation. */
-NODISCARD struct status core_pin_encode_idle(const struct core_pin *p, struct parts *out);
+struct status core_pin_encode_idle(const struct core_pin *p, struct parts *out);
 void core_unpin(struct core *c, struct core_pin *p);
 /* Replaces the whole replicated state by an encoded one. CORRUPT, or UNSUPPORTED when a later
  * version wrote it; the state is empty then. */
-NODISCARD struct status core_restore(struct core *c, struct core_time now, struct bytes snapshot,
-                                     struct errmsg *msg);
+struct status core_restore(struct core *c, struct core_time now, struct bytes snapshot,
+                           struct errmsg *msg);
 /* Calls fn for each payload outside the log that the state names; fn must not change the core. */
 void core_payloads(const struct core *c, void (*fn)(void *data, const struct digest *payload),
                    void *data);
@@ -312,8 +312,8 @@ bool core_payload_named(const struct core *c, const struct digest *payload);
  * the log whatever their size. */
 bool core_invocation_sensitive(const struct core *c, struct id128 invocation);
 /* Refuses a revision of which one instance would exceed a quota of its namespace. INVALID. */
-NODISCARD struct status core_quota_check(const struct core *c, const struct function_spec *spec,
-                                         struct errmsg *msg);
+struct status core_quota_check(const struct core *c, const struct function_spec *spec,
+                               struct errmsg *msg);
 const struct catalog *core_catalog(const struct core *c);
 /* Returns the replicated state's time, by which things expire: the wall clock, never behind a
  * committed command. It keeps the lead of a leader whose clock was ahead. */
@@ -345,9 +345,9 @@ struct scrape_target {
     const char *path; /* web.metrics; borrowed until the next event */
 };
 /* Finds where such a request goes. NOT_FOUND, UNAVAILABLE. */
-NODISCARD struct status core_scrape_target(const struct core *c, struct core_time now,
-                                           const struct metrics_query *q, struct scrape_target *out,
-                                           struct errmsg *msg);
+struct status core_scrape_target(const struct core *c, struct core_time now,
+                                 const struct metrics_query *q, struct scrape_target *out,
+                                 struct errmsg *msg);
 /* Lists up to max instances of the function, newest first; returns how many. */
 size_t core_function_instances(const struct core *c, const char *function, struct id128 *out,
                                size_t max);

@@ -247,8 +247,8 @@ static void rename_plain(struct walk *w, const char *name, const struct file_id 
     struct status status = payload_file_keyed(s, &digest, to);
     if (!status_is_ok(status)) {
         w->stopped = true; /* No other gets a name, either. */
-        (void)status_fail(w->msg, status.code, "%s/%s cannot be renamed: %s", s->path, from,
-                          status_text(status.code));
+        status_ignore(status_fail(w->msg, status.code, "%s/%s cannot be renamed: %s", s->path, from,
+                                  status_text(status.code)));
     } else if (is_there(s, from)) { /* It may have been deleted meanwhile. */
         status =
             is_there(s, to) ? payload_remove(s, from, w->msg) : files_rename(s, from, to, w->msg);

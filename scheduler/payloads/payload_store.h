@@ -78,44 +78,43 @@ struct payload_store_stats {
 struct payload_store;
 
 /* Counts what is there, which takes a second for some 500,000 payloads. IO, DENIED, NOMEM. */
-NODISCARD struct status payload_store_open(struct payload_store **out,
-                                           const struct payload_store_config *config,
-                                           struct errmsg *msg);
+struct status payload_store_open(struct payload_store **out,
+                                 const struct payload_store_config *config, struct errmsg *msg);
 void payload_store_close(struct payload_store *s); /* frees s; NULL is fine */
 
 /* Stores a payload. When it is there already it is read and checked, and its age starts anew.
  * CORRUPT: the bytes have another digest. INVALID: empty. LIMIT: over PAYLOAD_STORE_BYTES_MAX, or
  * the store or the disk is full. UNAVAILABLE: it cannot be sealed yet. IO, NOMEM. Unchanged after a
  * failure. */
-NODISCARD struct status payload_store_put(struct payload_store *s, const struct digest *digest,
-                                          struct bytes data, struct errmsg *msg);
+struct status payload_store_put(struct payload_store *s, const struct digest *digest,
+                                struct bytes data, struct errmsg *msg);
 bool payload_store_has(const struct payload_store *s, const struct digest *digest);
 /* Replaces what out holds. NOT_FOUND. CORRUPT: it was damaged, and is removed. UNAVAILABLE: the key
  * to open it is not known here. IO, NOMEM. */
-NODISCARD struct status payload_store_get(struct payload_store *s, const struct digest *digest,
-                                          struct buffer *out, struct errmsg *msg);
+struct status payload_store_get(struct payload_store *s, const struct digest *digest,
+                                struct buffer *out, struct errmsg *msg);
 /* One that is not there is fine. Its key is gone on return; a power cut may bring a payload back
  * until payload_store_sync. IO. */
-NODISCARD struct status payload_store_delete(struct payload_store *s, const struct digest *digest,
-                                             struct errmsg *msg);
+struct status payload_store_delete(struct payload_store *s, const struct digest *digest,
+                                   struct errmsg *msg);
 /* Deletes every payload for good, also those whose names no key here can read. Nothing else may use
  * the store meanwhile. IO: some are left, call it again. */
-NODISCARD struct status payload_store_clear(struct payload_store *s, struct errmsg *msg);
+struct status payload_store_clear(struct payload_store *s, struct errmsg *msg);
 /* From now on payloads are stored under names that need the key; nothing where files are not
  * sealed. */
 void payload_store_key_names(struct payload_store *s);
 /* After payload_store_key_names: renames what was stored before, as much of it as can be. IO,
  * LIMIT, NOMEM, UNAVAILABLE: some still have the old name, call it again. */
-NODISCARD struct status payload_store_rename(struct payload_store *s, struct errmsg *msg);
+struct status payload_store_rename(struct payload_store *s, struct errmsg *msg);
 /* Makes deletions last. IO. */
-NODISCARD struct status payload_store_sync(struct payload_store *s, struct errmsg *msg);
+struct status payload_store_sync(struct payload_store *s, struct errmsg *msg);
 /* Calls fn for every payload, in no order, until it answers false; written_s: Unix time of its last
  * put. Payloads put, renamed or deleted meanwhile may be missed or seen. Removes files of another
  * cluster, which nobody can find. IO. */
-NODISCARD struct status payload_store_each(struct payload_store *s,
-                                           bool (*fn)(void *data, const struct digest *digest,
-                                                      uint64_t bytes, int64_t written_s),
-                                           void *data, struct errmsg *msg);
+struct status payload_store_each(struct payload_store *s,
+                                 bool (*fn)(void *data, const struct digest *digest, uint64_t bytes,
+                                            int64_t written_s),
+                                 void *data, struct errmsg *msg);
 struct payload_store_stats payload_store_stats(struct payload_store *s);
 
 #endif

@@ -41,14 +41,14 @@ struct payload_store {
 void payload_file_plain(const struct digest *digest, char out[NAME_BYTES]);
 /* Writes the name that needs the key. UNSUPPORTED: files are not sealed here. UNAVAILABLE: there is
  * no key yet. NOMEM. */
-NODISCARD struct status payload_file_keyed(const struct payload_store *s,
-                                           const struct digest *digest, char out[NAME_BYTES]);
+struct status payload_file_keyed(const struct payload_store *s, const struct digest *digest,
+                                 char out[NAME_BYTES]);
 /* Writes the name under which the payload lies. False: nowhere; the name is then the plain one. */
 bool payload_file_find(const struct payload_store *s, const struct digest *digest,
                        char out[NAME_BYTES]);
 void payload_file_key(const char *name, char out[KEY_NAME_BYTES]);
 /* Counts what is there, and removes what crashes left. */
-NODISCARD struct status payload_files_count(struct payload_store *s, struct errmsg *msg);
+struct status payload_files_count(struct payload_store *s, struct errmsg *msg);
 
 /* payload_store.c */
 struct status payload_fail(const struct payload_store *s, const char *what, int error,
@@ -58,11 +58,9 @@ int payload_fault(const struct payload_store *s, enum payload_step step);
 void payload_lock(struct payload_store *s, const struct digest *digest);
 void payload_unlock(struct payload_store *s, const struct digest *digest);
 /* Removes the key, then the payload. The payload is locked. */
-NODISCARD struct status payload_remove(struct payload_store *s, const char *name,
-                                       struct errmsg *msg);
+struct status payload_remove(struct payload_store *s, const char *name, struct errmsg *msg);
 /* Makes the folder that the name begins with. */
-NODISCARD struct status payload_fan_make(struct payload_store *s, const char *name,
-                                         struct errmsg *msg);
+struct status payload_fan_make(struct payload_store *s, const char *name, struct errmsg *msg);
 /* Syncs that folder: 0, or an errno. */
 int payload_fan_sync(const struct payload_store *s, const char *name);
 

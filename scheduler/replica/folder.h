@@ -34,24 +34,23 @@ struct folder_space {
 
 /* Checks for files that cannot be missing after a crash. CORRUPT with a line that names the file
  * and says what to do. An empty folder is fine. IO. */
-NODISCARD struct status folder_check(const char *folder, struct errmsg *msg);
+struct status folder_check(const char *folder, struct errmsg *msg);
 /* Takes the lock; the descriptor holds it. CONFLICT when another process has it. IO. */
-NODISCARD struct status folder_lock(const char *folder, int *fd, struct errmsg *msg);
+struct status folder_lock(const char *folder, int *fd, struct errmsg *msg);
 
 /* Gives each open segment its full size, which it has from the start. raft_uv 0.15 frees memory
  * twice when it loads a segment that was cut inside an entry. Filled up by zeros, the segment is a
  * log that ends early, which the mark tells from a good one. The folder must be locked. IO. */
-NODISCARD struct status folder_fill_segments(const char *folder, uint64_t segment_bytes,
-                                             struct errmsg *msg);
+struct status folder_fill_segments(const char *folder, uint64_t segment_bytes, struct errmsg *msg);
 
 /* Reads the index in the mark; 0 when there is none or a crash has torn it. */
 uint64_t folder_mark_read(const char *folder);
 /* Writes the mark, without a sync: when a crash loses the mark, less is checked, and nothing
  * breaks. */
-NODISCARD struct status folder_mark_write(const char *folder, uint64_t index);
+struct status folder_mark_write(const char *folder, uint64_t index);
 void folder_mark_remove(const char *folder);
 
-NODISCARD struct status folder_space_read(const char *folder, struct folder_space *out);
+struct status folder_space_read(const char *folder, struct folder_space *out);
 /* Makes the ballast if it is missing and `keep_free` bytes are left beside it. Where the file
  * system cannot reserve space there is no ballast. */
 void folder_ballast_make(const char *folder, uint64_t bytes, uint64_t keep_free);

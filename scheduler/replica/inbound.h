@@ -21,9 +21,9 @@ void inbound_close(struct inbound *in);
 /* Takes one part (its configuration is copied). *ack is the answer to send. After the last part
  * *complete is set and *out filled: its data and configuration are then the caller's. NOMEM:
  * nothing has changed, and there is no answer. */
-NODISCARD struct status inbound_put(struct inbound *in, uint64_t from, const struct wire_part *part,
-                                    uint64_t now_ms, struct wire_part_ack *ack, bool *complete,
-                                    struct raft_install_snapshot *out);
+struct status inbound_put(struct inbound *in, uint64_t from, const struct wire_part *part,
+                          uint64_t now_ms, struct wire_part_ack *ack, bool *complete,
+                          struct raft_install_snapshot *out);
 /* Frees a snapshot whose sender has been silent for INBOUND_IDLE_MS_MAX. */
 void inbound_tick(struct inbound *in, uint64_t now_ms);
 

@@ -44,11 +44,11 @@ typedef void (*proposal_end)(void *data, uint64_t ticket, struct status s, uint6
 void proposals_close(struct proposals *p);
 /* Queues a command. LIMIT over REPLICA_PROPOSALS_MAX, REPLICA_PROPOSAL_BYTES_MAX or
  * REPLICA_COMMAND_BYTES_MAX; NOMEM. Nothing has changed then. */
-NODISCARD struct status proposals_add(struct proposals *p, uint64_t ticket, struct bytes command);
+struct status proposals_add(struct proposals *p, uint64_t ticket, struct bytes command);
 /* Hands the queue to libraft, in as few raft_apply as the limits allow. NOMEM: libraft may hold
  * half a batch, and the replica must stop. */
-NODISCARD struct status proposals_submit(struct proposals *p, struct raft *raft,
-                                         struct guard *guard, proposal_end end, void *data);
+struct status proposals_submit(struct proposals *p, struct raft *raft, struct guard *guard,
+                               proposal_end end, void *data);
 /* Answers the ticket of the applied entry (index, term), if it has one. */
 void proposals_applied(struct proposals *p, uint64_t index, uint64_t term, proposal_end end,
                        void *data);
@@ -70,6 +70,6 @@ static inline bool proposals_are_many(const struct proposals *p)
 }
 
 /* Finds the command inside stored bytes. CORRUPT. */
-NODISCARD struct status command_unwrap(struct bytes stored, struct bytes *out);
+struct status command_unwrap(struct bytes stored, struct bytes *out);
 
 #endif

@@ -113,9 +113,9 @@ struct replica_events {
 /* Loads the state and starts. The folder must exist. On failure the loop has to run some more
  * turns before it can be closed. INVALID for wrong settings, CORRUPT for damaged files, IO,
  * NOMEM, LIMIT. */
-NODISCARD struct status replica_open(struct replica **out, struct uv_loop_s *loop,
-                                     const struct replica_config *config,
-                                     const struct replica_events *events, struct errmsg *msg);
+struct status replica_open(struct replica **out, struct uv_loop_s *loop,
+                           const struct replica_config *config, const struct replica_events *events,
+                           struct errmsg *msg);
 /* Whether the folder holds no Raft state yet: bootstrap, or wait to be added. Call it before
  * replica_open. */
 bool replica_folder_empty(const char *folder);
@@ -124,22 +124,22 @@ bool replica_folder_empty(const char *folder);
 bool replica_folder_waits(const char *folder);
 /* Empties the folder of a stopped member that has been removed from its cluster. CONFLICT for one
  * in use, IO. */
-NODISCARD struct status replica_wipe(const char *folder, struct errmsg *msg);
+struct status replica_wipe(const char *folder, struct errmsg *msg);
 /* First start of a new cluster: writes the first configuration, the same on every first member.
  * Before replica_open. */
-NODISCARD struct status replica_bootstrap(const struct replica_config *config,
-                                          const struct replica_member *members, size_t count,
-                                          struct errmsg *msg);
+struct status replica_bootstrap(const struct replica_config *config,
+                                const struct replica_member *members, size_t count,
+                                struct errmsg *msg);
 /* The last entry in the folder of a stopped member. Of several survivors the one with the highest
  * term, then the highest index, has everything that was acknowledged and survived. NOT_FOUND for an
  * empty folder, CONFLICT for one in use, CORRUPT, IO. */
-NODISCARD struct status replica_folder_last(const char *folder, uint64_t *term, uint64_t *index,
-                                            struct errmsg *msg);
+struct status replica_folder_last(const char *folder, uint64_t *term, uint64_t *index,
+                                  struct errmsg *msg);
 /* After the majority has been lost for good: makes `member`, which is config's own, the only one,
  * with the log and state in its folder. It must be stopped. All other members must be wiped before
  * they are added again. As replica_folder_last. */
-NODISCARD struct status replica_recover(const struct replica_config *config,
-                                        const struct replica_member *member, struct errmsg *msg);
+struct status replica_recover(const struct replica_config *config,
+                              const struct replica_member *member, struct errmsg *msg);
 /* Finishes writes on their way, answers open proposals (UNKNOWN, or CANCELED when they never left),
  * then calls cb; the replica is freed by then. No messages leave after the call. Call it once. */
 void replica_close(struct replica *r, void (*cb)(void *data), void *data);
@@ -148,11 +148,10 @@ void replica_close(struct replica *r, void (*cb)(void *data), void *data);
  * ticket. Bytes are copied. NOT_LEADER, LIMIT and NOMEM answer at once and on_proposed
  * is not called. A new leader accepts nothing before on_role has told it so; nothing is accepted
  * while leadership is being transferred (on_proposed then says NOT_LEADER). */
-NODISCARD struct status replica_propose(struct replica *r, uint64_t ticket, struct bytes command);
+struct status replica_propose(struct replica *r, uint64_t ticket, struct bytes command);
 /* The same, but also when the disk is nearly full. The caller limits such commands to
  * REPLICA_RESERVE_BYTES per snapshot. */
-NODISCARD struct status replica_propose_reserved(struct replica *r, uint64_t ticket,
-                                                 struct bytes command);
+struct status replica_propose_reserved(struct replica *r, uint64_t ticket, struct bytes command);
 /* Returns why replica_propose answers or may answer LIMIT at this moment, for people: the disk is
  * nearly full or too slow, or too much is outstanding. NULL: proposals are taken. Borrowed until
  * the next call. */
@@ -162,8 +161,8 @@ const char *replica_refusal(struct replica *r);
  * where the sender says that it is reached; it counts only while Raft's configuration does not name
  * the sender. INVALID for malformed messages, and for senders without any known address; nothing
  * has changed then. */
-NODISCARD struct status replica_receive(struct replica *r, uint64_t from_id,
-                                        const char *from_address, struct bytes message);
+struct status replica_receive(struct replica *r, uint64_t from_id, const char *from_address,
+                              struct bytes message);
 
 /* Reports that the peer or the network has closed the last connection to that member. If the member
  * is the leader, an election begins at once (early_election.h), and the result is true. */

@@ -92,9 +92,9 @@ struct replica {
 /* Makes a replica over a host, loads its state (events.restore may be called) and starts it. On
  * failure the host goes away by itself: at once, or, when libraft had begun, after a few more
  * turns of the loop. */
-NODISCARD struct status replica_create(struct replica **out, struct replica_host *host,
-                                       const struct replica_config *config,
-                                       const struct replica_events *events, struct errmsg *msg);
+struct status replica_create(struct replica **out, struct replica_host *host,
+                             const struct replica_config *config,
+                             const struct replica_events *events, struct errmsg *msg);
 /* Does the work that has gathered: leadership, proposals, changes, messages, callbacks. True: call
  * it again without waiting. */
 bool replica_turn(struct replica *r);
@@ -120,11 +120,10 @@ uint64_t replica_mark(const struct replica *r);
 void replica_fail(struct replica *r, const char *why);
 
 /* Checks id, address, timeouts, folder of a configuration. INVALID or LIMIT. */
-NODISCARD struct status replica_config_check(const struct replica_config *config,
-                                             struct errmsg *msg);
+struct status replica_config_check(const struct replica_config *config, struct errmsg *msg);
 
 /* The first members as libraft's configuration, to be closed. LIMIT, INVALID, EXISTS. */
-NODISCARD struct status replica_configuration(const struct replica_member *members, size_t count,
-                                              struct raft_configuration *out, struct errmsg *msg);
+struct status replica_configuration(const struct replica_member *members, size_t count,
+                                    struct raft_configuration *out, struct errmsg *msg);
 
 #endif

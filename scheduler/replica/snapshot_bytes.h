@@ -13,6 +13,6 @@ enum { SNAPSHOT_HEAD_BYTES = 24 };
 /* Computes the head of a snapshot whose state is in these parts. Reads all of them. */
 void snapshot_head(const struct parts *state, uint8_t out[SNAPSHOT_HEAD_BYTES]);
 /* The state inside stored bytes, borrowed. CORRUPT. */
-NODISCARD struct status snapshot_unwrap(struct bytes stored, struct bytes *out);
+struct status snapshot_unwrap(struct bytes stored, struct bytes *out);
 
 #endif

@@ -28,8 +28,9 @@ void tasks_init(struct tasks *w, struct raft_io *io, struct guard *guard);
 void tasks_end(struct tasks *w);
 
 /* Runs libraft's request; `done` is called on the loop after it and before its callback. */
-NODISCARD int tasks_run(struct tasks *w, struct raft_io_async_work *req, raft_io_async_work_cb cb,
-                        void (*done)(void *data, int status), void *data);
+[[nodiscard]] int tasks_run(struct tasks *w, struct raft_io_async_work *req,
+                            raft_io_async_work_cb cb, void (*done)(void *data, int status),
+                            void *data);
 /* Frees the buffers on another thread; on this one when they are few bytes or no thread can be
  * used. */
 void tasks_free(struct tasks *w, struct tasks_garbage garbage);

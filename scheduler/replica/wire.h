@@ -57,17 +57,17 @@ struct wire_message {
 
 /* Appends one AppendEntries message that carries entries [first, first + count) of `args` and is
  * complete by itself: the previous index and term are those of the entry before. NOMEM. */
-NODISCARD struct status wire_put_append(struct buffer *out, const struct raft_append_entries *args,
-                                        unsigned first, unsigned count);
+struct status wire_put_append(struct buffer *out, const struct raft_append_entries *args,
+                              unsigned first, unsigned count);
 /* Appends any other Raft message, except InstallSnapshot, which travels as parts. NOMEM. */
-NODISCARD struct status wire_put(struct buffer *out, const struct raft_message *message);
-NODISCARD struct status wire_put_part(struct buffer *out, const struct wire_part *part);
-NODISCARD struct status wire_put_ack(struct buffer *out, const struct wire_part_ack *ack);
+struct status wire_put(struct buffer *out, const struct raft_message *message);
+struct status wire_put_part(struct buffer *out, const struct wire_part *part);
+struct status wire_put_ack(struct buffer *out, const struct wire_part_ack *ack);
 
 /* Decodes one whole message. The entries of an append are one raft_malloc array with one
  * raft_malloc batch, a part's configuration is allocated by libraft. INVALID for bytes that are
  * not such a message, NOMEM; *out is then not written. */
-NODISCARD struct status wire_decode(struct bytes in, struct wire_message *out);
+struct status wire_decode(struct bytes in, struct wire_message *out);
 
 /* Frees what wire_decode allocated, when it was not handed to libraft. */
 void wire_close(struct wire_message *m);

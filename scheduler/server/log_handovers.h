@@ -20,7 +20,7 @@ struct server;
 struct session;
 
 /* NOMEM. */
-NODISCARD struct status log_handovers_open(struct server *s, struct errmsg *msg);
+struct status log_handovers_open(struct server *s, struct errmsg *msg);
 void log_handovers_close(struct server *s);
 /* As core_env.logs_store. */
 bool log_handovers_ask(void *server, const char *node, uint64_t drain_us);

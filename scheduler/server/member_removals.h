@@ -17,9 +17,8 @@ enum removal_kind {
 };
 
 /* Replies to the client's request, unless this call fails: LIMIT, NOMEM. */
-NODISCARD struct status member_removal_start(struct server *s, const char *name,
-                                             enum removal_kind kind, uint64_t client,
-                                             uint64_t request, struct errmsg *msg);
+struct status member_removal_start(struct server *s, const char *name, enum removal_kind kind,
+                                   uint64_t client, uint64_t request, struct errmsg *msg);
 void member_removals_tick(struct server *s);
 /* Call it after the core is freed, which ends a removal that waits for its command. */
 void member_removals_close(struct server *s);

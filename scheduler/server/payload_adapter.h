@@ -9,7 +9,7 @@ struct server;
 struct session;
 
 /* After seals_open, before the replica is opened. */
-NODISCARD struct status payload_adapter_open(struct server *s, struct errmsg *msg);
+struct status payload_adapter_open(struct server *s, struct errmsg *msg);
 /* Handles one message of SPAWN, RESULT and PAYLOAD_*. */
 void payload_adapter_receive(struct server *s, struct session *from, const struct message *m);
 /* The `payload_dropped` of core_env. */

@@ -23,9 +23,9 @@ struct server_events {
 };
 
 /* config is borrowed for the server's life. On failure nothing is left open. */
-NODISCARD struct status server_open(struct server **out, struct uv_loop_s *loop,
-                                    const struct scheduler_config *config,
-                                    const struct server_events *events, struct errmsg *msg);
+struct status server_open(struct server **out, struct uv_loop_s *loop,
+                          const struct scheduler_config *config, const struct server_events *events,
+                          struct errmsg *msg);
 /* Transfers leadership if it has it, lets running calls finish, closes connections and the replica,
  * then calls on_stopped. A second call ends the wait for calls. */
 void server_stop(struct server *s);

@@ -21,11 +21,11 @@ struct webhook_request {
 };
 
 /* Appends the body, whose field `text` suits Slack's incoming webhooks. NOMEM. */
-NODISCARD struct status webhook_request_body(const struct webhook_post *post, const char *cluster,
-                                             struct buffer *out);
+struct status webhook_request_body(const struct webhook_post *post, const char *cluster,
+                                   struct buffer *out);
 /* Blocks until the receiver has answered, and succeeds if the status is 2xx. Either way, msg
  * describes the outcome, without any part of the URL. The body is added to *answer. */
-NODISCARD struct status webhook_request_run(const struct webhook_request *r,
-                                            struct webhook_answer *answer, struct errmsg *msg);
+struct status webhook_request_run(const struct webhook_request *r, struct webhook_answer *answer,
+                                  struct errmsg *msg);
 
 #endif

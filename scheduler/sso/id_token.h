@@ -39,8 +39,8 @@ struct id_token {
 
 /* DENIED with the cause. out must be zeros, and be closed in any case. After a refusal, out->user
  * is set if the provider signed the token for this client. */
-NODISCARD struct status id_token_verify(struct bytes text, const struct id_token_rules *rules,
-                                        struct id_token *out, struct errmsg *msg);
+struct status id_token_verify(struct bytes text, const struct id_token_rules *rules,
+                              struct id_token *out, struct errmsg *msg);
 void id_token_close(struct id_token *t);
 
 #endif

@@ -28,11 +28,10 @@ struct idp_code {
 
 /* Writes the authorization URL with a NUL. The CLI appends state, nonce and code_challenge.
  * UNAVAILABLE: the provider is unreachable or gives no usable answer. NOMEM. */
-NODISCARD struct status idp_authorization_url(const struct idp *p, struct buffer *out,
-                                              struct errmsg *msg);
+struct status idp_authorization_url(const struct idp *p, struct buffer *out, struct errmsg *msg);
 /* Exchanges the code for an ID token, and verifies the token as id_token_verify does. The same
  * errors, and DENIED. */
-NODISCARD struct status idp_redeem(const struct idp *p, const struct idp_code *code,
-                                   struct id_token *out, struct errmsg *msg);
+struct status idp_redeem(const struct idp *p, const struct idp_code *code, struct id_token *out,
+                         struct errmsg *msg);
 
 #endif

@@ -431,7 +431,7 @@ bool access_use_allowed(const struct access *a, const struct access_use *use, ui
 uint32_t access_joiner_rights(const char *role)
 {
     enum role parsed = ROLE_NONE;
-    (void)status_is_ok(role_parse(role, &parsed, NULL));
+    status_ignore(role_parse(role, &parsed, NULL));
     return parsed == ROLE_AGENT  ? MAY(NODE_CHANGE)
            : parsed == ROLE_USER ? MAY(ACCESS_CHANGE)
            : parsed == ROLE_WEB  ? MAY(MEMBER_CHANGE)

@@ -262,16 +262,14 @@ struct access {
 
 const char *permission_name(enum permission p);
 /* INVALID, naming the nearest one. */
-NODISCARD struct status permission_parse(const char *text, enum permission *out,
-                                         struct errmsg *msg);
+struct status permission_parse(const char *text, enum permission *out, struct errmsg *msg);
 /* "function.read,function.call" */
 void rights_text(uint32_t rights, char out[ACCESS_RIGHTS_TEXT_BYTES]);
 const char *access_mode_name(uint32_t mode);
 
 extern const struct access_scope access_cluster;
 /* INVALID, LIMIT. Whether the namespace exists is not asked. */
-NODISCARD struct status access_scope_parse(const char *text, struct access_scope *out,
-                                           struct errmsg *msg);
+struct status access_scope_parse(const char *text, struct access_scope *out, struct errmsg *msg);
 /* The scope of a function or secret. Any text is taken: what is no name lies in no scope but the
  * cluster. */
 struct access_scope access_scope_of(const char *name);
@@ -339,16 +337,15 @@ struct status access_refusal(const struct access *a, const char *user, uint32_t 
  * are suspended or revoked, or have only a login. */
 uint32_t access_keepers(const struct catalog *c);
 /* Whether a person can be bound by that name. */
-NODISCARD struct status access_person_check(const char *name, struct errmsg *msg);
+struct status access_person_check(const char *name, struct errmsg *msg);
 
 /* ---- Snapshot ---- */
 
 void access_close(struct access *a);
 /* Borrows from a. NOMEM. */
-NODISCARD struct status access_export(const struct access *a, struct arena *arena,
-                                      struct state *out);
+struct status access_export(const struct access *a, struct arena *arena, struct state *out);
 /* Into an empty one. INVALID, CORRUPT, LIMIT; a must be closed then. */
-NODISCARD struct status access_import(struct access *a, const struct state *s, struct errmsg *msg);
+struct status access_import(struct access *a, const struct state *s, struct errmsg *msg);
 uint64_t access_digest(uint64_t h, const struct access *a);
 
 #endif

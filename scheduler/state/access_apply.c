@@ -62,7 +62,7 @@ static struct status apply_binding_put(struct catalog *c, const struct command *
     access_binding_make(c, put->user, &g, access_actor(cmd), put->reason);
     const struct access_user *u = access_user_find(&c->access, put->user);
     if (u->invited) { /* The name alone does not say who chose it. */
-        (void)status_fail(msg, STATUS_OK, "%s was invited by %s", u->name, u->invited_by);
+        status_ignore(status_fail(msg, STATUS_OK, "%s was invited by %s", u->name, u->invited_by));
     }
     sso_account_tell(u, msg);
     return status_ok();

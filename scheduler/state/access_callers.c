@@ -315,8 +315,9 @@ static void end_tell(const struct access_binding *b, struct errmsg *msg)
     char date[DATE_STRING_BYTES];
     date_format(b->until_ms, date);
     if (b->until_ms != 0 && msg != NULL && msg->text[0] == '\0') {
-        (void)status_fail(msg, STATUS_OK, "%s can call %s only until %s, when your own right ends",
-                          b->caller, b->scope.text, date);
+        status_ignore(status_fail(msg, STATUS_OK,
+                                  "%s can call %s only until %s, when your own right ends",
+                                  b->caller, b->scope.text, date));
     }
 }
 
@@ -342,10 +343,11 @@ static void callee_bind(struct catalog *c, const struct command *cmd,
                                                    access_scope_namespace(&own).text, 1, msg)))) {
         b = deployed_add(c, function, scope, &t);
         if (b == NULL) {
-            (void)status_fail(msg, STATUS_OK,
-                              "%s got no binding to call %s: the table of bindings is full, or a "
-                              "person has its user name",
-                              function, scope->text);
+            status_ignore(
+                status_fail(msg, STATUS_OK,
+                            "%s got no binding to call %s: the table of bindings is full, or a "
+                            "person has its user name",
+                            function, scope->text));
         }
     }
     if (b == NULL) {

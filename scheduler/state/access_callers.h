@@ -20,8 +20,8 @@
 /* u may be NULL. A certificate holder whose name begins with the prefix is not a function. */
 bool access_is_caller(const struct access_user *u);
 /* DENIED if the name is reserved for functions, and no person has it yet. */
-NODISCARD struct status access_caller_name_check(const struct catalog *c, const char *name,
-                                                 struct errmsg *msg);
+struct status access_caller_name_check(const struct catalog *c, const char *name,
+                                       struct errmsg *msg);
 /* Whether the function has a granted binding that lets it call the callee. */
 bool access_caller_is_granted(const struct access *a, const char *function,
                               const struct access_scope *callee, uint64_t at_ms);
@@ -42,8 +42,8 @@ struct nested_request {
 };
 /* DENIED unless the revision may reach the callee in another namespace. *used is the binding that
  * allows it, or NULL. */
-NODISCARD struct status access_caller_check(const struct catalog *c, const struct nested_request *r,
-                                            const struct access_binding **used, struct errmsg *msg);
+struct status access_caller_check(const struct catalog *c, const struct nested_request *r,
+                                  const struct access_binding **used, struct errmsg *msg);
 
 /* ---- While a command is applied ---- */
 

@@ -202,7 +202,8 @@ void access_user_remove(struct catalog *c, struct access_user *u, struct errmsg 
     sso_link_reset(&c->access, u);
     name_reset(c, u);
     access_tenant_settings_end(c, u->name);
-    (void)status_fail(msg, STATUS_OK, "revoked %u binding%s", bindings, bindings == 1 ? "" : "s");
+    status_ignore(
+        status_fail(msg, STATUS_OK, "revoked %u binding%s", bindings, bindings == 1 ? "" : "s"));
     access_tell_revoked(c, u->name, msg);
     access_user_tokens_end(c, u->name);
 }

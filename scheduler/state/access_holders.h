@@ -19,8 +19,8 @@ bool access_user_revoked(const struct catalog *c, const char *name);
  * a former holder of the name has left. That is so in mode enforce for a name without rights. */
 bool access_name_vacant(const struct catalog *c, const char *name, uint64_t at_ms);
 /* DENIED if the certificate was signed before its name went to a newcomer. u may be NULL. */
-NODISCARD struct status access_certificate_check(const struct access_user *u,
-                                                 const struct identity *who, struct errmsg *msg);
+struct status access_certificate_check(const struct access_user *u, const struct identity *who,
+                                       struct errmsg *msg);
 /* Returns whether a request would record the holder of a name that has no record yet. */
 bool access_holder_recordable(const struct catalog *c, const char *name);
 /* Returns whether the user declared an emergency within the last ACCESS_EMERGENCY_MS. */
@@ -37,8 +37,8 @@ const char *access_join_ended(const struct catalog *c, const struct catalog_toke
 bool access_token_restricted(const struct access *a, const struct access_token *k, uint64_t at_ms);
 /* Finds the token that a command api_token_end names, among those that its actor may see.
  * NOT_FOUND; INVALID if the name is ambiguous. */
-NODISCARD struct status access_token_named(const struct catalog *c, const struct command *cmd,
-                                           struct access_token **out, struct errmsg *msg);
+struct status access_token_named(const struct catalog *c, const struct command *cmd,
+                                 struct access_token **out, struct errmsg *msg);
 
 /* ---- Reviews (access_review.c) ---- */
 

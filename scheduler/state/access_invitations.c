@@ -171,11 +171,12 @@ struct status access_invitation_check(const struct catalog *c, const char *actor
 void access_invitation_tell(const struct catalog *c, const char *name, struct errmsg *msg)
 {
     if (has_roles(c, access_user_find(&c->access, name))) {
-        (void)status_fail(msg, STATUS_OK,
-                          "user %s exists: whoever accepts this invitation is that user, with all "
-                          "of that user's roles; for another person, run skep token revoke %s and "
-                          "choose another name",
-                          name, name);
+        status_ignore(
+            status_fail(msg, STATUS_OK,
+                        "user %s exists: whoever accepts this invitation is that user, with all "
+                        "of that user's roles; for another person, run skep token revoke %s and "
+                        "choose another name",
+                        name, name));
     }
 }
 

@@ -35,21 +35,20 @@ const struct access_token *access_person_token(const struct catalog *c, const ch
 /* Whether the token is a login, or the replacement of a login. */
 bool access_token_has_user(const struct access_token *k);
 /* Whether the actor may invite that name. DENIED, INVALID, LIMIT. */
-NODISCARD struct status access_invitation_check(const struct catalog *c, const char *actor,
-                                                const char *name, struct errmsg *msg);
+struct status access_invitation_check(const struct catalog *c, const char *actor, const char *name,
+                                      struct errmsg *msg);
 /* If the name is a user's, says in msg that the invitation leads to that user's roles. */
 void access_invitation_tell(const struct catalog *c, const char *name, struct errmsg *msg);
-NODISCARD struct status access_invitation_apply_accept(struct catalog *c, const struct command *cmd,
-                                                       struct errmsg *msg);
+struct status access_invitation_apply_accept(struct catalog *c, const struct command *cmd,
+                                             struct errmsg *msg);
 /* Who gave the token to its holder: the inviter of a login, or else the token's creator. */
 const char *access_token_giver(const struct access *a, const struct access_token *k);
 /* INVALID if a binding of that name would not reach the login that the actor probably means. */
-NODISCARD struct status access_grantee_check(const struct catalog *c, const char *actor,
-                                             const char *name, struct errmsg *msg);
+struct status access_grantee_check(const struct catalog *c, const char *actor, const char *name,
+                                   struct errmsg *msg);
 /* Ends the binding that came with a login, unless its user has a certificate. DENIED. */
-NODISCARD struct status access_login_binding_end(struct catalog *c, const char *actor,
-                                                 const struct access_token *login,
-                                                 struct errmsg *msg);
+struct status access_login_binding_end(struct catalog *c, const char *actor,
+                                       const struct access_token *login, struct errmsg *msg);
 /* Moves a login to the role and scope of another binding of its user. False: there is none. */
 bool access_login_move(struct catalog *c, struct access_token *login);
 /* Ends a user's logins and the invitations by that user, except `kept`, which may be NULL. */

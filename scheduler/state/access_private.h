@@ -31,18 +31,17 @@ uint32_t access_role_usable(const struct access *a, const struct access_role *ro
                             const struct access_scope *held, const struct access_scope *scope);
 bool access_opened_recently(const struct access_namespace *n, uint64_t at_ms);
 /* DENIED if the function's namespace requires gVisor and the spec does not ask for it. */
-NODISCARD struct status access_gvisor_check(const struct access *a,
-                                            const struct function_spec *spec, struct errmsg *msg);
+struct status access_gvisor_check(const struct access *a, const struct function_spec *spec,
+                                  struct errmsg *msg);
 
 /* ---- While a command is applied ---- */
 
-NODISCARD struct status access_namespace_apply_set(struct catalog *c, const struct command *cmd,
-                                                   struct errmsg *msg);
+struct status access_namespace_apply_set(struct catalog *c, const struct command *cmd,
+                                         struct errmsg *msg);
 /* DENIED before version 19 if the namespace is private and the actor is an outsider:
  * the agents of that time kept its logs. */
-NODISCARD struct status access_private_end_check(const struct catalog *c, const char *actor,
-                                                 const struct access_scope *space,
-                                                 struct errmsg *msg);
+struct status access_private_end_check(const struct catalog *c, const char *actor,
+                                       const struct access_scope *space, struct errmsg *msg);
 /* Call before the actor gives a user or token the role in the scope, until then (0: no end). */
 void access_private_given(struct catalog *c, const char *actor, const char *user,
                           const struct access_role *role, const struct access_scope *scope,

@@ -38,7 +38,7 @@ void access_reviews_begin(struct catalog *c);
  * Granting oneself a role again, or rotating a token, confirms nothing. */
 struct access_review access_review_carried(const struct access *a, const struct access_review *old,
                                            uint64_t created_ms);
-NODISCARD struct status access_reviews_apply_keep(struct catalog *c, const struct command *cmd,
-                                                  struct errmsg *msg);
+struct status access_reviews_apply_keep(struct catalog *c, const struct command *cmd,
+                                        struct errmsg *msg);
 
 #endif

@@ -44,10 +44,8 @@ bool audit_chain_ends_with(const struct audit_chain *a, const struct audit_entry
 struct status audit_chain_apply(struct catalog *c, const struct command *cmd, struct errmsg *msg);
 
 /* As catalog_export, catalog_import and catalog_digest. */
-NODISCARD struct status audit_chain_export(const struct audit_chain *a, struct arena *arena,
-                                           struct state *s);
-NODISCARD struct status audit_chain_import(struct audit_chain *a, const struct state *s,
-                                           struct errmsg *msg);
+struct status audit_chain_export(const struct audit_chain *a, struct arena *arena, struct state *s);
+struct status audit_chain_import(struct audit_chain *a, const struct state *s, struct errmsg *msg);
 uint64_t audit_chain_digest(const struct audit_chain *a, uint64_t hash);
 
 #endif

@@ -39,8 +39,7 @@ bool backup_spec_equal(const struct backup_spec *a, const struct backup_spec *b)
 
 /* As catalog_export and catalog_import. */
 void backup_spec_export(const struct catalog *c, struct state *out);
-NODISCARD struct status backup_spec_import(struct catalog *c, const struct state *s,
-                                           struct errmsg *msg);
+struct status backup_spec_import(struct catalog *c, const struct state *s, struct errmsg *msg);
 /* Continues catalog_digest. */
 uint64_t backup_spec_digest(const struct catalog *c, uint64_t h);
 

@@ -17,12 +17,12 @@ enum restore_kind {
 };
 
 /* Checks the kind of a command_restore, and that its actor may use that kind. INVALID, DENIED. */
-NODISCARD struct status catalog_restore_check(const struct catalog *c, const struct command *cmd,
-                                              struct errmsg *msg);
+struct status catalog_restore_check(const struct catalog *c, const struct command *cmd,
+                                    struct errmsg *msg);
 /* Replaces a catalog that has neither functions nor secrets, as the command_restore says. The
  * caller loads the invocations. On success, msg may have a warning for the actor. CORRUPT, LIMIT;
  * CONFLICT if the backup would lock out the actor or a scheduler. A failure changes nothing. */
-NODISCARD struct status catalog_restore(struct catalog *c, const struct state *backup,
-                                        const struct command *cmd, struct errmsg *msg);
+struct status catalog_restore(struct catalog *c, const struct state *backup,
+                              const struct command *cmd, struct errmsg *msg);
 
 #endif

@@ -20,11 +20,10 @@ bool cluster_architecture_is_decided(const struct catalog *c);
 
 /* Whether the setting may get that value. CONFLICT if a node, function or image is of the present
  * architecture and the value means another; INVALID for an unknown name. */
-NODISCARD struct status cluster_architecture_check_change(const struct catalog *c,
-                                                          const char *value, struct errmsg *msg);
+struct status cluster_architecture_check_change(const struct catalog *c, const char *value,
+                                                struct errmsg *msg);
 /* CONFLICT if the backup has functions or images that cannot run in the cluster. */
-NODISCARD struct status cluster_architecture_check_restore(const struct catalog *c,
-                                                           const struct catalog *backup,
-                                                           struct errmsg *msg);
+struct status cluster_architecture_check_restore(const struct catalog *c,
+                                                 const struct catalog *backup, struct errmsg *msg);
 
 #endif

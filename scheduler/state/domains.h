@@ -36,8 +36,8 @@ bool domains_grant(const struct catalog *c, const char *function, const char *ho
 
 /* CONFLICT if the revision names a host of another namespace, or a host and path of another
  * function. */
-NODISCARD struct status domains_check_routes(const struct catalog *c,
-                                             const struct function_spec *spec, struct errmsg *msg);
+struct status domains_check_routes(const struct catalog *c, const struct function_spec *spec,
+                                   struct errmsg *msg);
 
 /* Applies command_domain_put. Without a namespace, the command only replaces a certificate. Without
  * a certificate, it keeps the domain's. INVALID, NOT_FOUND, CONFLICT, LIMIT. */
@@ -50,9 +50,8 @@ void domains_namespace_end(struct catalog *c, const char *space);
 void domains_follow_setting(struct catalog *c, const struct command *cmd, const char *before);
 
 /* As catalog_export and catalog_import. */
-NODISCARD struct status domains_export(const struct catalog *c, struct arena *a, struct state *out);
-NODISCARD struct status domains_import(struct catalog *c, const struct state *s,
-                                       struct errmsg *msg);
+struct status domains_export(const struct catalog *c, struct arena *a, struct state *out);
+struct status domains_import(struct catalog *c, const struct state *s, struct errmsg *msg);
 /* Adds a valid record, unless it overlaps a domain of the cluster or exceeds the limit. */
 void domains_put_if_free(struct catalog *c, const struct state_domain *r);
 /* Goes on with catalog_digest, without the keys. */

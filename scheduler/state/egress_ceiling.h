@@ -25,8 +25,8 @@ struct egress_ceiling egress_ceiling_of(const struct catalog *c, const char *fun
 
 /* DENIED for a rule outside the ceiling. The package installers follow builder.egress alone: they
  * get no secret or volume of the namespace. */
-NODISCARD struct status egress_ceiling_check(const struct egress_ceiling *ceiling,
-                                             const struct function_spec *spec, struct errmsg *msg);
+struct status egress_ceiling_check(const struct egress_ceiling *ceiling,
+                                   const struct function_spec *spec, struct errmsg *msg);
 
 /* Keeps each rule that the ceiling holds, and adds each of the ceiling's that a rule held. */
 void egress_ceiling_narrow(const struct egress_ceiling *ceiling, struct setting_egress *rules);

@@ -17,10 +17,10 @@ struct catalog_exercise *exercise_record_find(const struct catalog *c, const cha
                                               const char *function);
 struct catalog_exercise *exercise_record_find_run(const struct catalog *c, struct id128 run);
 /* Checks the names, the targets and the period. INVALID, LIMIT. */
-NODISCARD struct status exercise_record_check(const struct state_exercise *r, struct errmsg *msg);
+struct status exercise_record_check(const struct state_exercise *r, struct errmsg *msg);
 /* Adds a record in place of `old`, which may be NULL. It keeps what outlasts a run. LIMIT. */
-NODISCARD struct status exercise_record_replace(struct catalog *c, struct state_exercise fresh,
-                                                struct catalog_exercise *old, struct errmsg *msg);
+struct status exercise_record_replace(struct catalog *c, struct state_exercise fresh,
+                                      struct catalog_exercise *old, struct errmsg *msg);
 void exercise_record_free(struct catalog *c, struct catalog_exercise *e);
 /* The failures that stand are those of the record that m has not passed, and those of m. */
 void exercise_failing_update(struct catalog_exercise *e, const struct command_exercise *m);

@@ -107,11 +107,10 @@ bool fault_is_of_calls(const char *fault);
 /* The node of a target "agent/NAME"; NULL: the target is no node of this cluster. */
 struct catalog_node *exercise_target_node(const struct catalog *c, const char *target);
 /* Whether the target is a scheduler or a node of this cluster. INVALID, NOT_FOUND. */
-NODISCARD struct status exercise_target_check(const struct catalog *c, const char *target,
-                                              struct errmsg *msg);
+struct status exercise_target_check(const struct catalog *c, const char *target,
+                                    struct errmsg *msg);
 /* Checks the fault of a STEP and its arguments, whatever its run. INVALID. */
-NODISCARD struct status exercise_fault_check(const struct command_exercise *step,
-                                             struct errmsg *msg);
+struct status exercise_fault_check(const struct command_exercise *step, struct errmsg *msg);
 
 /* For catalog.c and the files catalog_*.c. */
 struct status exercises_apply(struct catalog *c, const struct command *cmd, struct errmsg *msg);
@@ -120,10 +119,8 @@ void exercises_follow_setting(struct catalog *c, const char *by);
 /* Removes the failures of a function that is deleted, and its records that have no timer. */
 void exercises_forget_function(struct catalog *c, const char *function);
 void exercises_close(struct catalog *c);
-NODISCARD struct status exercises_export(const struct catalog *c, struct arena *a,
-                                         struct state *out);
-NODISCARD struct status exercises_import(struct catalog *c, const struct state *s,
-                                         struct errmsg *msg);
+struct status exercises_export(const struct catalog *c, struct arena *a, struct state *out);
+struct status exercises_import(struct catalog *c, const struct state *s, struct errmsg *msg);
 /* Adds a valid record, unless the cluster has that exercise or run, or is at a limit. */
 void exercises_put_if_free(struct catalog *c, const struct state_exercise *r);
 

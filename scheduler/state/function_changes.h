@@ -28,9 +28,8 @@ struct function_changes {
 /* Records a command that has been applied, if it is such a change. */
 void function_changes_follow(struct catalog *c, const struct command *cmd);
 /* Takes the changes of a stored function. CORRUPT. */
-NODISCARD struct status function_changes_import(struct catalog_function *f,
-                                                const struct state_function *from,
-                                                struct errmsg *msg);
+struct status function_changes_import(struct catalog_function *f, const struct state_function *from,
+                                      struct errmsg *msg);
 uint64_t function_changes_digest(const struct catalog_function *f, uint64_t hash);
 
 #endif

@@ -26,17 +26,16 @@ struct stored_use image_quota_use(const struct catalog *c, const char *space,
 /* Whether the namespace takes only images and layers that the cluster has built. */
 bool image_quota_needs_builder(const struct catalog *c, const char *space);
 /* LIMIT for an image that schedulers before version 21 would refuse, in such a cluster. */
-NODISCARD struct status image_quota_size_check(const struct catalog *c,
-                                               const struct image_spec *spec, struct errmsg *msg);
+struct status image_quota_size_check(const struct catalog *c, const struct image_spec *spec,
+                                     struct errmsg *msg);
 /* Whether the image's namespace exists and may hold it. NOT_FOUND, LIMIT. A shared image, and a
  * version that the namespace has already, always fit. Evictable layers count as free. */
-NODISCARD struct status image_quota_check(const struct catalog *c, const struct image_spec *spec,
-                                          uint64_t default_bytes, struct errmsg *msg);
+struct status image_quota_check(const struct catalog *c, const struct image_spec *spec,
+                                uint64_t default_bytes, struct errmsg *msg);
 /* Whether a saved sandbox fits its share of a chunk store of that capacity, which may be below the
  * quota. Only the leader checks this. LIMIT. Other images always fit. */
-NODISCARD struct status image_quota_store_check(const struct catalog *c,
-                                                const struct image_spec *spec, uint64_t store_bytes,
-                                                struct errmsg *msg);
+struct status image_quota_store_check(const struct catalog *c, const struct image_spec *spec,
+                                      uint64_t store_bytes, struct errmsg *msg);
 /* Evicts the layers whose space a new version needs, which image_quota_check has accepted. */
 void image_quota_evict(struct catalog *c, const struct image_spec *spec, uint64_t default_bytes);
 

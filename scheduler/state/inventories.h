@@ -80,11 +80,11 @@ void inventories_follow(struct catalog *c, const struct command *cmd);
 void inventories_sweep(struct catalog *c);
 
 void inventories_close(struct inventory_table *t);
-NODISCARD struct status inventories_export(const struct inventory_table *t, struct arena *a,
-                                           struct state_vulns *out);
+struct status inventories_export(const struct inventory_table *t, struct arena *a,
+                                 struct state_vulns *out);
 /* Adds to the table. */
-NODISCARD struct status inventories_import(struct inventory_table *t, const struct state_vulns *s,
-                                           struct errmsg *msg);
+struct status inventories_import(struct inventory_table *t, const struct state_vulns *s,
+                                 struct errmsg *msg);
 uint64_t inventories_digest(const struct inventory_table *t, uint64_t h);
 
 #endif

@@ -19,18 +19,17 @@ bool isolation_meets_gvisor(const struct function_spec *spec);
 
 /* The part of isolation_allow that also holds for each start of an instance: the namespace's demand
  * for gVisor, and the setting images.builder. DENIED. */
-NODISCARD struct status isolation_start_check(const struct catalog *c,
-                                              const struct function_spec *spec, struct errmsg *msg);
+struct status isolation_start_check(const struct catalog *c, const struct function_spec *spec,
+                                    struct errmsg *msg);
 /* isolation_allow without the setting images.builder. */
-NODISCARD struct status isolation_settings_check(const struct catalog *c,
-                                                 const struct function_spec *spec,
-                                                 const char *tenant, struct errmsg *msg);
+struct status isolation_settings_check(const struct catalog *c, const struct function_spec *spec,
+                                       const char *tenant, struct errmsg *msg);
 /* Checks what the settings demand of the tenant, and the namespace of its functions. DENIED, naming
  * the setting or namespace, when they demand more than the spec asks for. */
-NODISCARD struct status isolation_allow(const struct catalog *c, const struct function_spec *spec,
-                                        const char *tenant, struct errmsg *msg);
+struct status isolation_allow(const struct catalog *c, const struct function_spec *spec,
+                              const char *tenant, struct errmsg *msg);
 
 /* Checks a value for these settings. INVALID; the message does not name the key. */
-NODISCARD struct status isolation_value_check(const char *value, struct errmsg *msg);
+struct status isolation_value_check(const char *value, struct errmsg *msg);
 
 #endif

@@ -33,8 +33,8 @@ struct stored_use {
 struct stored_use namespace_use(const struct catalog *c, enum stored kind, const char *space);
 /* Whether the namespace may hold so much more. LIMIT names the namespace and its bound. Always OK
  * before version 10. */
-NODISCARD struct status namespace_fits(const struct catalog *c, enum stored kind, const char *space,
-                                       uint64_t more, struct errmsg *msg);
+struct status namespace_fits(const struct catalog *c, enum stored kind, const char *space,
+                             uint64_t more, struct errmsg *msg);
 /* The most that all namespaces together may hold. */
 uint64_t namespaces_total_max(const struct catalog *c, enum stored kind);
 /* The same of users. A namespace creates users only by its bindings. */

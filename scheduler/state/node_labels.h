@@ -30,11 +30,10 @@ struct status node_labels_apply(struct catalog *c, const struct command *cmd, st
 void node_labels_clear(struct catalog *c, struct catalog_node *n);
 
 /* Borrows from n. NOMEM. */
-NODISCARD struct status node_labels_export(const struct catalog_node *n, struct arena *a,
-                                           struct state_node *out);
+struct status node_labels_export(const struct catalog_node *n, struct arena *a,
+                                 struct state_node *out);
 /* Sets the listed labels and keeps the others. INVALID, LIMIT; nothing is changed then. */
-NODISCARD struct status node_labels_put(struct catalog *c, struct catalog_node *n,
-                                        const struct pair *labels, size_t count,
-                                        struct errmsg *msg);
+struct status node_labels_put(struct catalog *c, struct catalog_node *n, const struct pair *labels,
+                              size_t count, struct errmsg *msg);
 
 #endif

@@ -42,9 +42,8 @@ struct identity personal_token_identity(const struct personal_token *k);
 /* Also if it has ended: a snapshot must not have two tokens with one hash. */
 bool personal_token_is_stored(const struct access *a, const struct digest *hash);
 /* EXISTS, INVALID. After OK, personal_token_put cannot fail. */
-NODISCARD struct status personal_token_check(const struct access *a,
-                                             const struct state_personal_token *k,
-                                             struct errmsg *msg);
+struct status personal_token_check(const struct access *a, const struct state_personal_token *k,
+                                   struct errmsg *msg);
 void personal_token_put(struct catalog *c, const struct state_personal_token *k);
 struct status personal_tokens_apply(struct catalog *c, const struct command *cmd,
                                     struct errmsg *msg);
@@ -53,10 +52,9 @@ void personal_tokens_revoke(struct access *a, const struct catalog_revoked *r);
 
 void personal_tokens_close(struct access *a);
 /* As the functions of access.h. */
-NODISCARD struct status personal_tokens_export(const struct access *a, struct arena *arena,
-                                               struct state *out);
-NODISCARD struct status personal_tokens_import(struct access *a, const struct state *s,
-                                               struct errmsg *msg);
+struct status personal_tokens_export(const struct access *a, struct arena *arena,
+                                     struct state *out);
+struct status personal_tokens_import(struct access *a, const struct state *s, struct errmsg *msg);
 uint64_t personal_tokens_digest(uint64_t h, const struct access *a);
 
 /* False: no API token, login or personal token has that hash at that time. */

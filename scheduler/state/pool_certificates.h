@@ -31,8 +31,8 @@ const struct pool_certificate *pool_certificate_of_join(const struct catalog *c,
 void family_format(uint64_t family, char out[SERIAL_FAMILY_DIGITS + 1]);
 /* The family that the next machine gets. The first family is derived from the random family that
  * the leader drew for the join. INVALID. */
-NODISCARD struct status pool_family_next(const struct catalog *c, const char *drawn, uint64_t *out,
-                                         struct errmsg *msg);
+struct status pool_family_next(const struct catalog *c, const char *drawn, uint64_t *out,
+                               struct errmsg *msg);
 /* Gives the machine the family of pool_family_next, and revokes its earlier family. */
 void pool_certificate_put(struct catalog *c, const char *name, uint64_t family, const char *key);
 /* Revokes the machine's family. False: the table has no such name. */
@@ -47,11 +47,10 @@ struct family_range *pool_families_revoked(const struct catalog *c, struct arena
 
 void pool_certificates_close(struct catalog *c);
 /* Borrows from c. NOMEM. */
-NODISCARD struct status pool_certificates_export(const struct catalog *c, struct arena *a,
-                                                 struct state *out);
+struct status pool_certificates_export(const struct catalog *c, struct arena *a, struct state *out);
 /* CORRUPT, LIMIT. */
-NODISCARD struct status pool_certificates_import(struct catalog *c, const struct state *s,
-                                                 struct errmsg *msg);
+struct status pool_certificates_import(struct catalog *c, const struct state *s,
+                                       struct errmsg *msg);
 uint64_t pool_certificates_digest(const struct catalog *c, uint64_t h);
 
 #endif

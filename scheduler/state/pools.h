@@ -87,8 +87,8 @@ struct catalog_machine *catalog_machine_find(const struct catalog *c, const char
 /* The pool of a node, or of a machine that has yet to join; NULL: none. */
 struct catalog_pool *catalog_pool_of(const struct catalog *c, const char *node);
 /* As catalog_pool_find. NOT_FOUND with a message. */
-NODISCARD struct status pool_or_fail(const struct catalog *c, const char *name,
-                                     struct catalog_pool **out, struct errmsg *msg);
+struct status pool_or_fail(const struct catalog *c, const char *name, struct catalog_pool **out,
+                           struct errmsg *msg);
 
 /* The learned size, else the operator's. Never NULL; without CPU or memory it is not known. */
 const struct machine_size *pool_size(const struct catalog_pool *p);
@@ -100,7 +100,7 @@ uint32_t pool_surge_max(const struct catalog *c, const struct catalog_pool *p);
 /* How long a machine may take to join. */
 uint64_t pool_boot_max_ms(const struct catalog_pool *p);
 /* INVALID or LIMIT, naming the field. */
-NODISCARD struct status pool_spec_check(const struct pool_spec *spec, struct errmsg *msg);
+struct status pool_spec_check(const struct pool_spec *spec, struct errmsg *msg);
 
 const char *machine_state_name(enum machine_state state);
 /* Whether the machine's present state counts for its pool's machine hours. The usage ledger gets
@@ -114,8 +114,8 @@ uint32_t catalog_node_mode(const struct catalog *c, const char *name);
 
 /* Whether a node of that name can join the pool with a reusable token. name NULL: any node.
  * NOT_FOUND, CONFLICT, LIMIT. */
-NODISCARD struct status pools_external_check(const struct catalog *c, const char *pool,
-                                             const char *name, struct errmsg *msg);
+struct status pools_external_check(const struct catalog *c, const char *pool, const char *name,
+                                   struct errmsg *msg);
 /* Records the machine, after pools_external_check has passed. */
 void pools_external_join(struct catalog *c, const char *pool, const char *name);
 

@@ -36,9 +36,8 @@ const struct scale_override *scale_overrides_find(const struct scale_overrides *
 /* When the first override ends; UINT64_MAX: none does. */
 uint64_t scale_overrides_due_ms(const struct scale_overrides *o);
 /* Adds overrides, or replaces those of the same bounds. INVALID; o is unchanged then. */
-NODISCARD struct status scale_overrides_put(struct scale_overrides *o,
-                                            const struct scale_override *items, size_t count,
-                                            struct errmsg *msg);
+struct status scale_overrides_put(struct scale_overrides *o, const struct scale_override *items,
+                                  size_t count, struct errmsg *msg);
 /* Applies a command_function_scale. NOT_FOUND, INVALID. */
 struct status scale_overrides_apply(struct catalog *c, const struct command *cmd,
                                     struct errmsg *msg);

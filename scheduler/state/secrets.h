@@ -64,15 +64,14 @@ const char *secrets_of_namespace(const struct secret_table *t, const char *space
 /* Fills one value for each secret that the function names; they borrow from the table and the spec,
  * and out has room for MANIFEST_SECRETS_MAX. NOT_FOUND (no such secret or version) and INVALID (no
  * variable can hold the value), with what to do about it. */
-NODISCARD struct status secrets_resolve(const struct secret_table *t,
-                                        const struct function_spec *spec, struct secret_value *out,
-                                        struct errmsg *msg);
+struct status secrets_resolve(const struct secret_table *t, const struct function_spec *spec,
+                              struct secret_value *out, struct errmsg *msg);
 /* The same for the status alone. */
-NODISCARD struct status secrets_are_there(const struct secret_table *t,
-                                          const struct function_spec *spec, struct errmsg *msg);
+struct status secrets_are_there(const struct secret_table *t, const struct function_spec *spec,
+                                struct errmsg *msg);
 
 /* Whether a secret can have this name and this value. INVALID, LIMIT. */
-NODISCARD struct status secret_check(const char *name, struct bytes value, struct errmsg *msg);
+struct status secret_check(const char *name, struct bytes value, struct errmsg *msg);
 /* Applies command_secret_put; on success msg holds the version's number. As secret_check; NOT_FOUND
  * for the namespace, LIMIT, and INVALID when a function could not have the value as a variable. */
 struct status secrets_put(struct catalog *c, const struct command *cmd, struct errmsg *msg);
@@ -80,10 +79,8 @@ struct status secrets_put(struct catalog *c, const struct command *cmd, struct e
 struct status secrets_delete(struct catalog *c, const struct command *cmd, struct errmsg *msg);
 
 /* As catalog_export and catalog_import. */
-NODISCARD struct status secrets_export(const struct secret_table *t, struct arena *a,
-                                       struct state *out);
-NODISCARD struct status secrets_import(struct secret_table *t, const struct state *s,
-                                       struct errmsg *msg);
+struct status secrets_export(const struct secret_table *t, struct arena *a, struct state *out);
+struct status secrets_import(struct secret_table *t, const struct state *s, struct errmsg *msg);
 /* Goes on with catalog_digest. Values stay out of it, so that it helps nobody to guess one. */
 uint64_t secrets_digest(const struct secret_table *t, uint64_t h);
 

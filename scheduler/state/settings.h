@@ -98,21 +98,21 @@ enum { SETTING_FUTURE_MS_MAX = 60 * 1000 };
  * removing such a setting also takes the permission access.change. */
 bool setting_guards_retention(const char *key);
 /* Refuses a date in the future for a value that setting_check accepts. INVALID. */
-NODISCARD struct status setting_check_date(const char *key, const char *value, uint64_t now_ms,
-                                           struct errmsg *msg);
+struct status setting_check_date(const char *key, const char *value, uint64_t now_ms,
+                                 struct errmsg *msg);
 /* Reads a value of BACKUP_STORED_SETTING, and returns the scheduler's name in it; NULL for any
  * other text. */
 const char *setting_backup_stored(const char *value, uint64_t *made_ms);
 
 /* Checks a setting before it is set. INVALID, with the list of keys, or with the key and its
  * values. An empty value removes a setting, whatever its key. */
-NODISCARD struct status setting_check(const char *key, const char *value, struct errmsg *msg);
+struct status setting_check(const char *key, const char *value, struct errmsg *msg);
 
 /* Every key, with NAME in place of a name; NULL after the last. */
 const char *setting_key(size_t at);
 /* What holds while the key is not set, for display: a value, "", or one of the words auto, never
  * and unlimited. INVALID, with the list of keys. */
-NODISCARD struct status setting_default(const char *key, const char **out, struct errmsg *msg);
+struct status setting_default(const char *key, const char **out, struct errmsg *msg);
 
 /* The value as it is stored: amounts in a form that schedulers of every version read, in out; other
  * texts as they are. */
@@ -131,12 +131,12 @@ struct setting_egress {
     size_t count;
 };
 /* The value of a setting for egress: none, or rules between commas or spaces. INVALID. */
-NODISCARD struct status setting_egress_parse(const char *value, struct setting_egress *out,
-                                             struct errmsg *msg);
+struct status setting_egress_parse(const char *value, struct setting_egress *out,
+                                   struct errmsg *msg);
 /* Whether the function has `network.egress: default`. */
 bool setting_egress_is_wanted(const struct function_spec *spec);
 /* Replaces that word with the rules of such a value, which are put into the arena. INVALID. */
-NODISCARD struct status setting_egress_apply(const char *value, struct arena *a,
-                                             struct function_spec *spec, struct errmsg *msg);
+struct status setting_egress_apply(const char *value, struct arena *a, struct function_spec *spec,
+                                   struct errmsg *msg);
 
 #endif

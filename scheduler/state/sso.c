@@ -45,7 +45,8 @@ struct access_user *sso_email_find(const struct access *a, const char *email)
 void sso_account_tell(const struct access_user *u, struct errmsg *msg)
 {
     if (u != NULL && u->link != NULL && u->link->email[0] != '\0') {
-        (void)status_fail(msg, STATUS_OK, "%s is the account of %s", u->name, u->link->email);
+        status_ignore(
+            status_fail(msg, STATUS_OK, "%s is the account of %s", u->name, u->link->email));
     }
 }
 

@@ -71,12 +71,10 @@ const struct access_user *sso_user_or_group(const struct access_user *u, size_t 
 bool sso_binding_applies(const struct access_user *u, const struct access_binding *b);
 /* DENIED if the user is linked, and the certificate is not that of a current login. u may be
  * NULL. */
-NODISCARD struct status sso_certificate_check(const struct access_user *u,
-                                              const struct identity *who, uint64_t unix_ms,
-                                              struct errmsg *msg);
+struct status sso_certificate_check(const struct access_user *u, const struct identity *who,
+                                    uint64_t unix_ms, struct errmsg *msg);
 /* DENIED for a linked user or a group, which cannot join, renew or be a break-glass user. */
-NODISCARD struct status sso_unlinked_check(const struct access *a, const char *name,
-                                           struct errmsg *msg);
+struct status sso_unlinked_check(const struct access *a, const char *name, struct errmsg *msg);
 
 /* ---- For scheduler/state ---- */
 
@@ -98,8 +96,8 @@ struct status sso_apply_user(struct catalog *c, const struct command *cmd, struc
 struct status sso_apply_login(struct catalog *c, const struct command *cmd, struct errmsg *msg);
 
 /* sso_snapshot.c, as the functions of access.h. Import the users first. */
-NODISCARD struct status sso_export(const struct access *a, struct arena *arena, struct state *out);
-NODISCARD struct status sso_import(struct access *a, const struct state *s, struct errmsg *msg);
+struct status sso_export(const struct access *a, struct arena *arena, struct state *out);
+struct status sso_import(struct access *a, const struct state *s, struct errmsg *msg);
 uint64_t sso_digest(uint64_t h, const struct access *a);
 
 #endif

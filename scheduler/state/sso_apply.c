@@ -168,8 +168,9 @@ static void set_tell(const struct catalog *c, unsigned ended, struct errmsg *msg
         (void)snprintf(logins, sizeof logins, "logged out %u user%s", ended, ended == 1 ? "" : "s");
     }
     const bool open = sso_options_find(&c->access) != NULL && c->access.mode != ACCESS_ENFORCE;
-    (void)status_fail(msg, STATUS_OK, "%s%s%s", logins, ended > 0 && open ? "; " : "",
-                      open ? "until skep access mode enforce, any role gives full access" : "");
+    status_ignore(
+        status_fail(msg, STATUS_OK, "%s%s%s", logins, ended > 0 && open ? "; " : "",
+                    open ? "until skep access mode enforce, any role gives full access" : ""));
 }
 
 struct status sso_apply_set(struct catalog *c, const struct command *cmd, struct errmsg *msg)

@@ -41,8 +41,8 @@ void user_certificates_revoke(struct access *a, const char *what);
 
 void user_certificates_close(struct access *a);
 /* As the functions of access.h. Of two certificates of one family, the import keeps the first. */
-NODISCARD struct status user_certificates_export(const struct access *a, struct arena *arena,
-                                                 struct state *out);
+struct status user_certificates_export(const struct access *a, struct arena *arena,
+                                       struct state *out);
 void user_certificates_import(struct access *a, const struct state *s);
 uint64_t user_certificates_digest(uint64_t h, const struct access *a);
 

@@ -76,7 +76,7 @@ struct vuln_deadlines {
 /* Creates the catalog's table when it has none. */
 struct vulns *vulns_of(struct catalog *c);
 /* INVALID, LIMIT; the message names the field. */
-NODISCARD struct status vuln_report_check(const struct vuln_report *r, struct errmsg *msg);
+struct status vuln_report_check(const struct vuln_report *r, struct errmsg *msg);
 /* On success, msg is empty or warns that findings did not fit. */
 struct status vulns_apply_report(struct catalog *c, const struct command *cmd, struct errmsg *msg);
 /* On success, msg says how many findings were closed. */
@@ -121,8 +121,8 @@ void vulns_close(struct catalog *c);
 /* What the table adds to the state's size. */
 uint64_t vulns_bytes(const struct catalog *c);
 /* As catalog_export, catalog_import and catalog_digest. */
-NODISCARD struct status vulns_export(const struct catalog *c, struct arena *a, struct state *out);
-NODISCARD struct status vulns_import(struct catalog *c, const struct state *s, struct errmsg *msg);
+struct status vulns_export(const struct catalog *c, struct arena *a, struct state *out);
+struct status vulns_import(struct catalog *c, const struct state *s, struct errmsg *msg);
 uint64_t vulns_digest(const struct catalog *c, uint64_t h);
 
 #endif

@@ -49,7 +49,7 @@ static void browser_open(struct dashboard *d, const char *address)
         .detached = true, .keep_mask = true, .reset = CHILD_RESET_ALL};
     pid_t pid;
     (void)signal(SIGCHLD, SIG_IGN);
-    (void)status_is_ok(child_spawn(argv[0], argv, &options, &pid, NULL));
+    status_ignore(child_spawn(argv[0], argv, &options, &pid, NULL));
 }
 
 static struct status preview_tell(const struct web_route *route, uint16_t port, struct errmsg *msg)

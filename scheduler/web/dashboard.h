@@ -21,6 +21,6 @@ struct dashboard_options {
     const char *link; /* not NULL: prints the URL of this link to a sandbox, and not the token */
 };
 
-NODISCARD struct status dashboard_run(const struct dashboard_options *o, struct errmsg *msg);
+struct status dashboard_run(const struct dashboard_options *o, struct errmsg *msg);
 
 #endif

@@ -24,6 +24,6 @@ struct web_plan {
 };
 
 /* Returns after an orderly stop, or why it could not start. */
-NODISCARD struct status web_run(const struct web_plan *plan, struct errmsg *msg);
+struct status web_run(const struct web_plan *plan, struct errmsg *msg);
 
 #endif

@@ -42,14 +42,14 @@ uint64_t sim_raft_next_us(const struct sim_raft *w);
 void sim_raft_advance(struct sim_raft *w, uint64_t to_us);
 
 /* As replica_bootstrap, on the disk of config->id; config->folder is not used here. */
-NODISCARD struct status sim_raft_bootstrap(struct sim_raft *w, const struct replica_config *config,
-                                           const struct replica_member *members, size_t count,
-                                           struct errmsg *msg);
+struct status sim_raft_bootstrap(struct sim_raft *w, const struct replica_config *config,
+                                 const struct replica_member *members, size_t count,
+                                 struct errmsg *msg);
 /* As replica_open. EXISTS when that member is running. The replica is closed by replica_close or
  * sim_raft_crash. */
-NODISCARD struct status replica_open_sim(struct replica **out, struct sim_raft *w,
-                                         const struct replica_config *config,
-                                         const struct replica_events *events, struct errmsg *msg);
+struct status replica_open_sim(struct replica **out, struct sim_raft *w,
+                               const struct replica_config *config,
+                               const struct replica_events *events, struct errmsg *msg);
 
 /* The process of that member dies now: no callbacks, the replica is gone. Not from inside a
  * callback of that replica. */

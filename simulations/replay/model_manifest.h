@@ -20,8 +20,7 @@ struct model_variant {
 
 /* The texts of *out are in the arena. Schedules assume that the replay begins at midnight UTC.
  * INVALID, LIMIT or UNSUPPORTED, naming the manifest key. */
-NODISCARD struct status model_manifest(const struct workload_function *f,
-                                       const struct model_variant *v, struct arena *a,
-                                       struct function_spec *out, struct errmsg *msg);
+struct status model_manifest(const struct workload_function *f, const struct model_variant *v,
+                             struct arena *a, struct function_spec *out, struct errmsg *msg);
 
 #endif

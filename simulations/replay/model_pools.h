@@ -38,7 +38,7 @@ struct model_pools_env {
 int64_t model_pools_lead_us(const struct workload *w);
 struct model_pools *model_pools_new(const struct model_pools_env *env);
 /* Creates the pools. Fails, naming the file and line, if the leader refuses a pool. */
-NODISCARD struct status model_pools_start(struct model_pools *p, struct errmsg *msg);
+struct status model_pools_start(struct model_pools *p, struct errmsg *msg);
 void model_pools_receive(struct model_pools *p, const struct message *m);
 /* Notes a node that is in no pool, for the floor. */
 void model_pools_note_node(struct model_pools *p, const struct node_keys *keys);

@@ -27,11 +27,11 @@ struct replay_run {
 
 /* Plays one seed and adds its counts to the run. warnings may be NULL. Fails, naming the file and
  * line, if the core refuses a function, a setting or an action. */
-NODISCARD struct status replay_play(const struct workload *w, struct replay_run *run, uint64_t seed,
-                                    FILE *warnings, struct errmsg *msg);
+struct status replay_play(const struct workload *w, struct replay_run *run, uint64_t seed,
+                          FILE *warnings, struct errmsg *msg);
 /* Checks the run's manifests without playing it. */
-NODISCARD struct status replay_check(const struct workload *w, const struct replay_run *run,
-                                     struct errmsg *msg);
+struct status replay_check(const struct workload *w, const struct replay_run *run,
+                           struct errmsg *msg);
 void replay_run_close(struct replay_run *run);
 
 #endif

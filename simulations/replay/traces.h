@@ -17,7 +17,6 @@ enum {
 bool traces_is_header(const char *line);
 /* Reads from the header, which is the current line, to the end. After an error, lines->place is the
  * line at fault. */
-NODISCARD struct status traces_read(struct workload *w, struct workload_lines *lines,
-                                    struct errmsg *msg);
+struct status traces_read(struct workload *w, struct workload_lines *lines, struct errmsg *msg);
 
 #endif

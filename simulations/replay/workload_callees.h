@@ -8,6 +8,6 @@
 
 /* Fills in each function's callees, once all files are read. INVALID or LIMIT, as FILE:LINE: what
  * is wrong, for a bad, unknown or repeated name, a cycle, or a chain that is too long. */
-NODISCARD struct status workload_callees_resolve(struct workload *w, struct errmsg *msg);
+struct status workload_callees_resolve(struct workload *w, struct errmsg *msg);
 
 #endif

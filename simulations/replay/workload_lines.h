@@ -18,14 +18,14 @@ struct workload_lines {
 };
 
 /* INVALID for malformed UTF-16, NOMEM. It must be closed after a failure too. */
-NODISCARD struct status workload_lines_init(struct workload_lines *l, const char *file,
-                                            struct bytes content, struct errmsg *msg);
+struct status workload_lines_init(struct workload_lines *l, const char *file, struct bytes content,
+                                  struct errmsg *msg);
 void workload_lines_close(struct workload_lines *l);
 /* Moves to the next line that is neither blank nor a comment. INVALID for a NUL, LIMIT. */
-NODISCARD struct status workload_lines_next(struct workload_lines *l, struct errmsg *msg);
+struct status workload_lines_next(struct workload_lines *l, struct errmsg *msg);
 
 /* Reads a decimal number from min to max. INVALID, with a message that begins with `what`. */
-NODISCARD struct status workload_number(const char *what, const char *text, double min, double max,
-                                        double *out, struct errmsg *msg);
+struct status workload_number(const char *what, const char *text, double min, double max,
+                              double *out, struct errmsg *msg);
 
 #endif

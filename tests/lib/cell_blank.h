@@ -10,9 +10,8 @@
 
 /* Where a cell of this kind cannot come from a pool, or the environment does not ask for it, the
  * same as cell_start with standard error as the log. */
-NODISCARD struct status cell_blank_or_start(const char *program, const struct cell_order *order,
-                                            const struct cell_spec *spec,
-                                            struct cell_process *process,
-                                            struct cell_client *client, struct errmsg *msg);
+struct status cell_blank_or_start(const char *program, const struct cell_order *order,
+                                  const struct cell_spec *spec, struct cell_process *process,
+                                  struct cell_client *client, struct errmsg *msg);
 
 #endif

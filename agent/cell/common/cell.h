@@ -340,12 +340,11 @@ static inline uint32_t cell_files_hard(const struct cell_spec *spec)
 }
 
 /* Appends the JSON text to *json. INVALID for a text that is not UTF-8; NOMEM. */
-NODISCARD struct status cell_spec_encode(const struct cell_spec *spec, struct buffer *json,
-                                         struct errmsg *msg);
+struct status cell_spec_encode(const struct cell_spec *spec, struct buffer *json,
+                               struct errmsg *msg);
 /* Bounded; INVALID or LIMIT with a message that names the key; unknown keys are refused. Everything
  * inside *out is heap, freed by cell_spec_close; *out is written only on success. */
-NODISCARD struct status cell_spec_decode(struct bytes json, struct cell_spec *out,
-                                         struct errmsg *msg);
+struct status cell_spec_decode(struct bytes json, struct cell_spec *out, struct errmsg *msg);
 /* Frees everything in the specification, and wipes the rest. Safe on zeroed memory and twice. */
 void cell_spec_close(struct cell_spec *spec);
 
@@ -397,9 +396,8 @@ enum { CELL_EXIT_BYTES_MAX = 4096 };
 const char *cell_end_name(enum cell_end end);
 /* Makes the text of exit.json; bytes of the message that are not printable ASCII become '?'. NOMEM.
  * */
-NODISCARD struct status cell_exit_encode(const struct cell_event *event, struct buffer *json);
+struct status cell_exit_encode(const struct cell_event *event, struct buffer *json);
 /* Bounded; kind is CELL_EVENT_EXITED in *out. INVALID with a message that names the key. */
-NODISCARD struct status cell_exit_decode(struct bytes json, struct cell_event *out,
-                                         struct errmsg *msg);
+struct status cell_exit_decode(struct bytes json, struct cell_event *out, struct errmsg *msg);
 
 #endif

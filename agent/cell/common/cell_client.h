@@ -57,43 +57,42 @@ struct cell_order {
 };
 
 /* Writes the specification to a memory file, which the caller closes. INVALID, NOMEM, IO. */
-NODISCARD struct status cell_spec_memory(const struct cell_spec *spec, int *fd, struct errmsg *msg);
+struct status cell_spec_memory(const struct cell_spec *spec, int *fd, struct errmsg *msg);
 
 /* Starts skep-cell or another program that keeps its contract (cell.h), in a session of its own,
  * with standard input and output on /dev/null and standard error on log_fd, and fills *client with
  * a connection that exists from the start: HELLO, STARTED and EXITED arrive there without waiting
  * for cell.sock. The child is the caller's to reap (waitid on the pidfd; it is not libuv's).
  * NOT_FOUND, NOMEM, LIMIT, IO. */
-NODISCARD struct status cell_start(const char *program, const struct cell_order *order, int log_fd,
-                                   struct cell_process *process, struct cell_client *client,
-                                   struct errmsg *msg);
+struct status cell_start(const char *program, const struct cell_order *order, int log_fd,
+                         struct cell_process *process, struct cell_client *client,
+                         struct errmsg *msg);
 
 /* Starts a blank cell for `spec`, as cell_start does; the cell waits for cell_become. When the
  * connection is closed before that, the cell ends and leaves nothing. */
-NODISCARD struct status cell_start_blank(const char *program, const struct cell_spec *spec,
-                                         int log_fd, struct cell_process *process,
-                                         struct cell_client *client, struct errmsg *msg);
+struct status cell_start_blank(const char *program, const struct cell_spec *spec, int log_fd,
+                               struct cell_process *process, struct cell_client *client,
+                               struct errmsg *msg);
 /* Turns a blank cell into the one ordered. UNAVAILABLE when the blank cell has ended; NOT_FOUND. */
-NODISCARD struct status cell_become(struct cell_client *client, const struct cell_order *order,
-                                    struct errmsg *msg);
+struct status cell_become(struct cell_client *client, const struct cell_order *order,
+                          struct errmsg *msg);
 
 /* Connects to FOLDER/cell.sock, also where the path is longer than sun_path. NOT_FOUND when there
  * is no such socket, UNAVAILABLE when nobody listens. HELLO follows by cell_client_next. */
-NODISCARD struct status cell_client_connect(const char *folder, struct cell_client *client,
-                                            struct errmsg *msg);
+struct status cell_client_connect(const char *folder, struct cell_client *client,
+                                  struct errmsg *msg);
 
 /* Takes the next message, without blocking. CORRUPT for a packet of another form: close the client
  * then. */
-NODISCARD struct status cell_client_next(struct cell_client *client, struct cell_message *out,
-                                         struct errmsg *msg);
+struct status cell_client_next(struct cell_client *client, struct cell_message *out,
+                               struct errmsg *msg);
 
 /* Sends CELL_STOP, CELL_KILL, CELL_MASK or CELL_LOG. UNAVAILABLE when the connection has ended. */
-NODISCARD struct status cell_client_send(struct cell_client *client, enum cell_packet packet,
-                                         struct errmsg *msg);
+struct status cell_client_send(struct cell_client *client, enum cell_packet packet,
+                               struct errmsg *msg);
 
 /* Sends CELL_SECRETS with a memory file, which stays the caller's. UNAVAILABLE. */
-NODISCARD struct status cell_client_send_secrets(struct cell_client *client, int fd,
-                                                 struct errmsg *msg);
+struct status cell_client_send_secrets(struct cell_client *client, int fd, struct errmsg *msg);
 
 /* Closes the connection; the cell goes on. Safe on zeroed memory and twice. */
 void cell_client_close(struct cell_client *client);
@@ -105,17 +104,15 @@ struct cell_pid {
 };
 
 /* Reads FOLDER/cell.pid. NOT_FOUND, IO, INVALID. */
-NODISCARD struct status cell_pid_read(const char *folder, struct cell_pid *out, struct errmsg *msg);
+struct status cell_pid_read(const char *folder, struct cell_pid *out, struct errmsg *msg);
 /* True while that very process (not a later one with the same number) lives; a zombie does not. */
 bool cell_pid_is_alive(const struct cell_pid *pid);
 /* A pidfd for that very process. NOT_FOUND when it has ended. */
-NODISCARD struct status cell_pid_open(const struct cell_pid *pid, int *pidfd, struct errmsg *msg);
+struct status cell_pid_open(const struct cell_pid *pid, int *pidfd, struct errmsg *msg);
 /* "PID STARTTIME": decodes the text of cell.pid. INVALID. */
-NODISCARD struct status cell_pid_decode(struct bytes text, struct cell_pid *out,
-                                        struct errmsg *msg);
+struct status cell_pid_decode(struct bytes text, struct cell_pid *out, struct errmsg *msg);
 
 /* Reads FOLDER/exit.json. NOT_FOUND while the cell runs or when it was killed from outside. */
-NODISCARD struct status cell_exit_read(const char *folder, struct cell_event *out,
-                                       struct errmsg *msg);
+struct status cell_exit_read(const char *folder, struct cell_event *out, struct errmsg *msg);
 
 #endif

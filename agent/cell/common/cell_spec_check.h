@@ -7,6 +7,6 @@
 #include "agent/cell/common/cell.h"
 
 /* INVALID with a message that names the key. */
-NODISCARD struct status cell_spec_check(const struct cell_spec *spec, struct errmsg *msg);
+struct status cell_spec_check(const struct cell_spec *spec, struct errmsg *msg);
 
 #endif

@@ -16,8 +16,8 @@ struct cell_usage {
 
 /* Reads the usage of a cell's control group. NOT_FOUND when the group is gone; UNSUPPORTED when
  * memory is not mounted; IO. */
-NODISCARD struct status cell_usage_read(const struct cgroup_mounts *mounts, const char *path,
-                                        struct cell_usage *out, struct errmsg *msg);
+struct status cell_usage_read(const struct cgroup_mounts *mounts, const char *path,
+                              struct cell_usage *out, struct errmsg *msg);
 
 /* Sums how long the cell's threads have waited for a CPU. It costs a file read for each thread, and
  * takes those from *reads_left. proc: where procfs is mounted. 0: unknown, or too few reads are

@@ -58,7 +58,7 @@ void cgroup_follow_apart(char group[CGROUP_MOUNT_BYTES_MAX]);
 /* All of them, from this machine's files: v2 groups are made in the own one if it has been handed
  * over (cgroup-v2.rst, "Delegation"), and by root else below the mount. IO; UNSUPPORTED when there
  * is no cgroup mount at all. */
-NODISCARD struct status cgroup_mounts_find(struct cgroup_mounts *out, struct errmsg *msg);
+struct status cgroup_mounts_find(struct cgroup_mounts *out, struct errmsg *msg);
 
 /* Forgets the controllers of walls that are not needed: groups are made without them. */
 void cgroup_mounts_drop(struct cgroup_mounts *mounts, wall_set walls_not_needed);
@@ -98,18 +98,18 @@ struct cgroup {
  * group of that name is replaced. UNSUPPORTED when memory, cpu or pids is neither mounted nor
  * dropped; CONFLICT
  * when the group is in use; DENIED, IO. Nothing is left on failure. */
-NODISCARD struct status cgroup_open(struct cgroup *g, const struct cgroup_mounts *mounts,
-                                    const char *path, struct errmsg *msg);
+struct status cgroup_open(struct cgroup *g, const struct cgroup_mounts *mounts, const char *path,
+                          struct errmsg *msg);
 /* Sets all limits, writing those that are not so yet; the message names the file that refused. */
-NODISCARD struct status cgroup_limit(struct cgroup *g, const struct cgroup_limits *limits,
-                                     struct errmsg *msg);
+struct status cgroup_limit(struct cgroup *g, const struct cgroup_limits *limits,
+                           struct errmsg *msg);
 /* Sets the quota of a group by its path, for the agent; without the controller there is nothing to
  * do. NOT_FOUND when the group is gone; LIMIT, IO. */
-NODISCARD struct status cgroup_quota_set(const struct cgroup_mounts *mounts, const char *path,
-                                         uint32_t cpu_millis, struct errmsg *msg);
+struct status cgroup_quota_set(const struct cgroup_mounts *mounts, const char *path,
+                               uint32_t cpu_millis, struct errmsg *msg);
 /* Moves the process into the group of every controller. The kernel waits for all processors first
  * (10 ms and more) unless it did so a moment ago. */
-NODISCARD struct status cgroup_attach(struct cgroup *g, pid_t pid, struct errmsg *msg);
+struct status cgroup_attach(struct cgroup *g, pid_t pid, struct errmsg *msg);
 /* Returns a descriptor for CLONE_INTO_CGROUP (clone(2)): a process that is born in the group need
  * not be moved. Borrowed; -1 for an empty group, and for a group with folders in v1 hierarchies,
  * which have no such call. */
@@ -118,8 +118,7 @@ int cgroup_birthplace(const struct cgroup *g);
 /* A descriptor that polls with `events` (poll(2)) when the memory limit was hit: an eventfd (v1) or
  * memory.events (v2). -1 and OK for an empty group. The caller owns it and reads it after each
  * event. */
-NODISCARD struct status cgroup_watch_oom(struct cgroup *g, int *fd, short *events,
-                                         struct errmsg *msg);
+struct status cgroup_watch_oom(struct cgroup *g, int *fd, short *events, struct errmsg *msg);
 
 /* Opens the files that tell how much memory (memory.stat) and processor time (cpu.stat, or v1's
  * cpuacct.usage) the group has used. -1 for what is not there; the caller's. */
@@ -151,8 +150,8 @@ void cgroup_kill(const struct cgroup_mounts *mounts, const char *path);
 
 /* Removes an empty group by its path, for the agent's sweep after a skep-cell that was killed. OK
  * when it is not there; CONFLICT while processes or groups are in it. */
-NODISCARD struct status cgroup_remove(const struct cgroup_mounts *mounts, const char *path,
-                                      struct errmsg *msg);
+struct status cgroup_remove(const struct cgroup_mounts *mounts, const char *path,
+                            struct errmsg *msg);
 /* Removes the group and its parents, as far as they are empty. */
 void cgroup_remove_empty(const struct cgroup_mounts *mounts, const char *path);
 

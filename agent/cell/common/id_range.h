@@ -31,7 +31,7 @@ int id_range_locks_open(void);
 /* Removes ID_RANGE_LOCKS, unless a range is in use. */
 void id_range_locks_remove(void);
 /* Takes a random free range, until locks_fd is closed. LIMIT if all are in use. */
-NODISCARD struct status id_range_take(int locks_fd, uint32_t first, uint32_t count,
-                                      uint32_t *first_id, struct errmsg *msg);
+struct status id_range_take(int locks_fd, uint32_t first, uint32_t count, uint32_t *first_id,
+                            struct errmsg *msg);
 
 #endif

@@ -29,39 +29,38 @@ struct instance_folder_packet {
     uint8_t data[CELL_PACKET_BYTES_MAX];
 };
 /* Waits for the packet. NOT_FOUND when the connection has ended; INVALID for anything else. */
-NODISCARD struct status instance_folder_receive(int agent_fd, struct instance_folder_packet *out,
-                                                struct errmsg *msg);
+struct status instance_folder_receive(int agent_fd, struct instance_folder_packet *out,
+                                      struct errmsg *msg);
 
 /* Enters the folder of a CELL_BEGIN packet, which from now on is the working directory, and claims
  * it: the lock lives as long as *folder_fd, the caller's. DENIED when others may write there,
  * CONFLICT when another supervisor has it. */
-NODISCARD struct status instance_folder_enter(struct instance_folder_packet *begin, int *folder_fd,
-                                              struct errmsg *msg);
+struct status instance_folder_enter(struct instance_folder_packet *begin, int *folder_fd,
+                                    struct errmsg *msg);
 
 /* Puts the packet's text where LABEL (of strlen(label) bytes) was, as far as it fits. */
 void instance_folder_label(char *label, const struct instance_folder_packet *begin);
 
 /* Writes the file, whole or not at all. */
-NODISCARD struct status instance_folder_put(const char *file, struct bytes data,
-                                            struct errmsg *msg);
+struct status instance_folder_put(const char *file, struct bytes data, struct errmsg *msg);
 
 /* Writes cell.pid. */
-NODISCARD struct status instance_folder_put_pid(struct errmsg *msg);
+struct status instance_folder_put_pid(struct errmsg *msg);
 
 /* Reads the specification that came with the CELL_BEGIN packet, and closes its descriptor; without
  * one it reads spec.json. What remains in `with` is the folder's place and the snapshot. The
  * message starts with "step specification". */
-NODISCARD struct status instance_folder_take_spec(struct instance_folder_packet *begin,
-                                                  struct cell_spec *spec, struct errmsg *msg);
+struct status instance_folder_take_spec(struct instance_folder_packet *begin,
+                                        struct cell_spec *spec, struct errmsg *msg);
 /* Reads a specification from the file. The message starts in the same way. */
-NODISCARD struct status instance_folder_read_spec(const char *file, struct cell_spec *spec,
-                                                  struct errmsg *msg);
+struct status instance_folder_read_spec(const char *file, struct cell_spec *spec,
+                                        struct errmsg *msg);
 
 /* Makes the log that the specification asks for. The message starts with "step log". */
-NODISCARD struct status instance_folder_log(int folder_fd, const struct cell_spec *spec,
-                                            struct logring *log, struct errmsg *msg);
+struct status instance_folder_log(int folder_fd, const struct cell_spec *spec, struct logring *log,
+                                  struct errmsg *msg);
 
 /* Blocks SIGTERM, SIGINT and SIGHUP. *fd, which the caller owns, reads the first two. */
-NODISCARD struct status instance_folder_signals(int *fd, struct errmsg *msg);
+struct status instance_folder_signals(int *fd, struct errmsg *msg);
 
 #endif

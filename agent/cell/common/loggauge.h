@@ -33,7 +33,7 @@ void loggauge_set(struct loggauge *g, uint64_t offset);
 
 /* ---- The agent ---- */
 /* Takes both descriptors. INVALID when the memory file could shrink; NOMEM. */
-NODISCARD struct status loggauge_open(struct loggauge *g, int pipe_fd, int memory_fd);
+struct status loggauge_open(struct loggauge *g, int pipe_fd, int memory_fd);
 
 struct loggauge_reading {
     uint64_t offset; /* too high if the mask of secrets shortens bytes that still wait */

@@ -63,16 +63,16 @@ typedef void (*logmask_sink)(void *data, struct bytes out);
 
 /* Hides the value from here on; one that is too short is passed over. LIMIT, NOMEM; the mask hides
  * what it did before then. */
-NODISCARD struct status logmask_add(struct logmask *m, struct bytes value);
+struct status logmask_add(struct logmask *m, struct bytes value);
 /* The first call on a mask with values keeps those values for good: a program may print what it
  * read at its start for as long as it runs. */
 void logmask_pin(struct logmask *m);
 /* Appends the values for logmask_load, as u32 pinned | for each: u32 size | bytes. The caller wipes
  * the buffer. NOMEM. */
-NODISCARD struct status logmask_save(const struct logmask *m, struct buffer *out);
+struct status logmask_save(const struct logmask *m, struct buffer *out);
 /* Adds saved values, as older than those of the mask, whose stream must have ended. Bounded.
  * CORRUPT, NOMEM; the mask is unchanged then. */
-NODISCARD struct status logmask_load(struct logmask *m, struct bytes saved);
+struct status logmask_load(struct logmask *m, struct bytes saved);
 
 /* Returns the work, as so many bytes of a stream without a mask: whoever limits the rate of a log
  * counts those. */

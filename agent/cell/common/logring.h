@@ -36,7 +36,7 @@ struct logring_seal {
 
 /* As hex digits, and back. INVALID for anything else. */
 void logring_seal_format(const struct logring_seal *seal, char out[LOGRING_SEAL_TEXT_BYTES]);
-NODISCARD struct status logring_seal_parse(const char *text, struct logring_seal *out);
+struct status logring_seal_parse(const char *text, struct logring_seal *out);
 
 /* Bytes of a sealed ring that nobody can read: writing them failed. */
 struct logring_hole {
@@ -72,23 +72,21 @@ struct logring {
 /* Creates or opens the file for writing; bytes is a power of two between LOGRING_BYTES_MIN and
  * LOGRING_BYTES_MAX, INVALID otherwise. seal: NULL for a plain ring. A file that is a ring of that
  * size and with that seal is continued, any other is replaced. */
-NODISCARD struct status logring_create(struct logring *r, int folder_fd, const char *file,
-                                       uint64_t bytes, const struct logring_seal *seal,
-                                       struct errmsg *msg);
+struct status logring_create(struct logring *r, int folder_fd, const char *file, uint64_t bytes,
+                             const struct logring_seal *seal, struct errmsg *msg);
 /* Opens for reading; a file that is not a ring is CORRUPT (the writer may be hostile: everything
  * read is bounded). A sealed ring is locked until logring_unlock. */
-NODISCARD struct status logring_open(struct logring *r, const char *path, struct errmsg *msg);
+struct status logring_open(struct logring *r, const char *path, struct errmsg *msg);
 static inline bool logring_is_locked(const struct logring *r)
 {
     return r->state == LOGRING_LOCKED;
 }
 /* Takes the key of LOGRING_KEY_BYTES. CORRUPT when it is not the ring's. */
-NODISCARD struct status logring_unlock(struct logring *r, const uint8_t *key);
+struct status logring_unlock(struct logring *r, const uint8_t *key);
 /* Replaces the note of an unlocked ring that is open by that path, and keeps the file's time of
  * change. A writer goes on meanwhile. NOT_FOUND, DENIED, IO. */
-NODISCARD struct status logring_replace_note(struct logring *r, const char *path,
-                                             const uint8_t note[LOGRING_NOTE_BYTES],
-                                             struct errmsg *msg);
+struct status logring_replace_note(struct logring *r, const char *path,
+                                   const uint8_t note[LOGRING_NOTE_BYTES], struct errmsg *msg);
 /* Closes the ring and wipes its key. Safe on zeroed memory and twice. */
 void logring_close(struct logring *r);
 /* Appends, overwriting the oldest bytes. A write error loses the data; in a sealed ring a second
@@ -97,8 +95,8 @@ void logring_write(struct logring *r, struct bytes data);
 /* Copies at most max bytes from *offset on into out (appended); moves *offset; adds to *missed the
  * bytes that were overwritten before they could be read. An offset beyond the end is set back to
  * the end. NOMEM, IO, CORRUPT, DENIED (locked); nothing is changed then. */
-NODISCARD struct status logring_read(const struct logring *r, uint64_t *offset, size_t max,
-                                     struct buffer *out, uint64_t *missed);
+struct status logring_read(const struct logring *r, uint64_t *offset, size_t max,
+                           struct buffer *out, uint64_t *missed);
 /* The marks of the bytes from one offset up to another, sorted: the last one at or before `from`,
  * when it is known, and those behind it, at most max. Returns how many. The writer may be hostile:
  * times may be anything. */
@@ -114,7 +112,7 @@ bool logring_since(const struct logring *r, uint64_t *unix_ms);
  * miss what was overwritten. r is open for reading, by that path, and may be locked. A writer goes
  * on meanwhile: what it writes over those very bytes in that moment is lost. NOT_FOUND, DENIED,
  * IO. */
-NODISCARD struct status logring_forget(const struct logring *r, const char *path,
-                                       uint64_t before_ms, struct errmsg *msg);
+struct status logring_forget(const struct logring *r, const char *path, uint64_t before_ms,
+                             struct errmsg *msg);
 
 #endif

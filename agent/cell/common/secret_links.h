@@ -12,8 +12,8 @@
 #include "agent/cell/common/secret_set.h"
 
 /* Creates a link for each name of the set, and sends the directory and the names to the socket. */
-NODISCARD struct status secret_links_make(int folder_fd, const struct secret_set *set,
-                                          int socket_fd, struct errmsg *msg);
+struct status secret_links_make(int folder_fd, const struct secret_set *set, int socket_fd,
+                                struct errmsg *msg);
 /* Tells, from the other end of that socket, whether the cell has looked for a secret. *name is that
  * secret's, or empty after a listing of the directory. It does not block, and can be repeated. */
 bool secret_links_used(int socket_fd, struct name *name);

@@ -6,8 +6,8 @@
 
 #include "agent/cell/filter/filter_rules.h"
 
-NODISCARD struct status filter_arch_cell_rules(struct filter_rules *r);
+struct status filter_arch_cell_rules(struct filter_rules *r);
 /* Allows the sentry to poll, and to read and write the registers of a thread. */
-NODISCARD struct status filter_arch_sentry_rules(struct filter_rules *r);
+struct status filter_arch_sentry_rules(struct filter_rules *r);
 
 #endif

@@ -18,15 +18,14 @@ struct filter_rules {
 
 /* Begins a program. `otherwise` (SCMP_ACT_...) answers a call that no rule names; a call of another
  * architecture ends the process. */
-NODISCARD struct status filter_rules_open(struct filter_rules *r, uint32_t otherwise,
-                                          struct errmsg *msg);
+struct status filter_rules_open(struct filter_rules *r, uint32_t otherwise, struct errmsg *msg);
 /* Adds a rule: when all conditions on the arguments hold, the action answers the call. */
-NODISCARD struct status filter_rule(struct filter_rules *r, uint32_t action, const char *name,
-                                    unsigned count, const struct scmp_arg_cmp *arguments);
-NODISCARD struct status filter_rule_if(struct filter_rules *r, uint32_t action, const char *name,
-                                       struct scmp_arg_cmp argument);
+struct status filter_rule(struct filter_rules *r, uint32_t action, const char *name, unsigned count,
+                          const struct scmp_arg_cmp *arguments);
+struct status filter_rule_if(struct filter_rules *r, uint32_t action, const char *name,
+                             struct scmp_arg_cmp argument);
 /* Writes the program (struct sock_filter[], native byte order) to fd. */
-NODISCARD struct status filter_rules_export(const struct filter_rules *r, int fd);
+struct status filter_rules_export(const struct filter_rules *r, int fd);
 void filter_rules_close(struct filter_rules *r);
 
 #endif

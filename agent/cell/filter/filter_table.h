@@ -20,10 +20,10 @@ struct filter_kind {
 };
 
 /* Writes the program (struct sock_filter[], native byte order) of the cell's filter to fd. */
-NODISCARD struct status filter_export(struct filter_kind kind, int fd, struct errmsg *msg);
+struct status filter_export(struct filter_kind kind, int fd, struct errmsg *msg);
 /* Writes the program of the sentry's own filter (filter_sentry.c) to fd. */
-NODISCARD struct status filter_export_sentry(bool restored, int fd, struct errmsg *msg);
+struct status filter_export_sentry(bool restored, int fd, struct errmsg *msg);
 /* Writes the program of filter_set_id.c to fd. */
-NODISCARD struct status filter_export_set_id(int fd, struct errmsg *msg);
+struct status filter_export_set_id(int fd, struct errmsg *msg);
 
 #endif

@@ -18,8 +18,8 @@ struct child {
 
 /* Forks, and waits until `before` has run on the child's copy of the steps. CUDA does not work in a
  * child that is forked after cuInit. FAILED. */
-NODISCARD struct status child_start(struct child *c, struct steps *s, struct errmsg *msg);
+struct status child_start(struct child *c, struct steps *s, struct errmsg *msg);
 /* Waits until `after` has run. FAILED. */
-NODISCARD struct status child_ask(const struct child *c, struct errmsg *msg);
+struct status child_ask(const struct child *c, struct errmsg *msg);
 
 #endif

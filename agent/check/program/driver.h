@@ -55,7 +55,7 @@ struct driver {
 };
 
 /* Loads the library unless it is loaded. A missing function fails only when it is called. */
-NODISCARD struct status driver_load(struct driver *d, const char *path, struct errmsg *msg);
+struct status driver_load(struct driver *d, const char *path, struct errmsg *msg);
 
 /* DRIVER(d, msg, init, 0) announces and makes a call. FAILED, with the cause and any known fix. */
 #define DRIVER(d, msg, member, ...)                                                                \
@@ -66,7 +66,7 @@ NODISCARD struct status driver_load(struct driver *d, const char *path, struct e
 
 enum { DRIVER_LACKS_FUNCTION = -1 };
 void driver_announce(const char *function);
-NODISCARD struct status driver_result(const struct driver *d, const char *function, int code,
-                                      struct errmsg *msg);
+struct status driver_result(const struct driver *d, const char *function, int code,
+                            struct errmsg *msg);
 
 #endif

@@ -26,8 +26,8 @@ struct steps {
 };
 
 /* Runs the listed steps until the first fails. FAILED; INVALID for an unknown step. */
-NODISCARD struct status steps_run(struct steps *s, const char *list, struct errmsg *msg);
+struct status steps_run(struct steps *s, const char *list, struct errmsg *msg);
 /* Writes the memory that the step `restored` compares. FAILED. */
-NODISCARD struct status steps_before_snapshot(struct steps *s, struct errmsg *msg);
+struct status steps_before_snapshot(struct steps *s, struct errmsg *msg);
 
 #endif

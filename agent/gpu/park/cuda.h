@@ -82,23 +82,21 @@ struct cuda {
 
 /* Loads the library from a path, or by a bare name that the loader finds. UNSUPPORTED when it
  * cannot be loaded or lacks one of the functions; msg names it. On failure nothing is open. */
-NODISCARD struct status cuda_open(struct cuda *c, const char *path, struct errmsg *msg);
+struct status cuda_open(struct cuda *c, const char *path, struct errmsg *msg);
 void cuda_close(struct cuda *c);
 
 /* Moves the device memory of the process and of its descendants into their own memory. A process
  * that does not use CUDA is left alone. lock_ms: how long running work may take to end. TIMEOUT: it
  * took longer; UNSUPPORTED: the driver says that it cannot do this, a process has another libcuda,
  * or there are too many processes; FAILED, with the driver's word. */
-NODISCARD struct status cuda_park(const struct cuda *c, int pid, unsigned lock_ms,
-                                  struct errmsg *msg);
+struct status cuda_park(const struct cuda *c, int pid, unsigned lock_ms, struct errmsg *msg);
 /* Moves the memory back onto devices, and lets the processes use them again. Pairs: one for each
  * device that the processes saw; none: the devices are the same. FAILED, with the
  * driver's word. */
-NODISCARD struct status cuda_resume(const struct cuda *c, int pid, struct cuda_pair *pairs,
-                                    size_t count, struct errmsg *msg);
+struct status cuda_resume(const struct cuda *c, int pid, struct cuda_pair *pairs, size_t count,
+                          struct errmsg *msg);
 
 /* Reads "GPU-5a3f..." with its 32 digits. INVALID. */
-NODISCARD struct status cuda_uuid_parse(const char *text, struct cuda_uuid *out,
-                                        struct errmsg *msg);
+struct status cuda_uuid_parse(const char *text, struct cuda_uuid *out, struct errmsg *msg);
 
 #endif

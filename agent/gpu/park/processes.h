@@ -20,7 +20,7 @@ struct processes {
 
 /* Lists the process and its descendants. They keep running, so some may have exited by the time
  * that the list is used. UNSUPPORTED: more than PROCESSES_MAX. */
-NODISCARD struct status processes_list(int first_pid, struct processes *out, struct errmsg *msg);
+struct status processes_list(int first_pid, struct processes *out, struct errmsg *msg);
 
 /* Whether the PID now names the first process or one of its descendants. */
 bool process_descends_from(int pid, int first_pid);

@@ -48,8 +48,8 @@ struct workers {
     bool send_failed;
 };
 
-NODISCARD struct status workers_open(struct workers *p, struct channel *channel,
-                                     skep_handler *handler, void *context, unsigned threads_max);
+struct status workers_open(struct workers *p, struct channel *channel, skep_handler *handler,
+                           void *context, unsigned threads_max);
 /* Waits for all jobs, ends the threads, frees what is inside. */
 void workers_close(struct workers *p);
 

@@ -51,8 +51,8 @@ struct job {
 /* Starts argv with envp in a process group of its own. FAILED when the program cannot be executed,
  * LIMIT when the machine has no room; the message is for the caller of the function. *j is then not
  * in use. */
-NODISCARD struct status job_start(struct job *j, const struct runner_frame *invoke, char **argv,
-                                  char **envp, struct errmsg *msg);
+struct status job_start(struct job *j, const struct runner_frame *invoke, char **argv, char **envp,
+                        struct errmsg *msg);
 
 /* Writes what can be written without waiting. A pipe that ended is closed and its descriptor
  * becomes -1. */

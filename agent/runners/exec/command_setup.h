@@ -7,6 +7,6 @@
 #include "common/runner/exec_message.h"
 
 /* NOT_FOUND for an unknown user or group. After any failure, errno is set too. */
-NODISCARD struct status command_setup(const struct exec_message *m, struct errmsg *msg);
+struct status command_setup(const struct exec_message *m, struct errmsg *msg);
 
 #endif

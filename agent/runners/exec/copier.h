@@ -10,10 +10,9 @@
 
 bool copier_serves(const struct exec_message *m);
 /* Writes the digest of the request's sources to `output`. */
-NODISCARD struct status copier_digest(const struct exec_message *m, int output, struct errmsg *msg);
+struct status copier_digest(const struct exec_message *m, int output, struct errmsg *msg);
 /* For copy and mkdir. Writes below `root`. Without `from` in the request, a copy reads a stream of
  * files from `input` (common/runner/copy_stream.h). After a failure, the files so far remain. */
-NODISCARD struct status copier_run(const struct exec_message *m, int root, int input,
-                                   struct errmsg *msg);
+struct status copier_run(const struct exec_message *m, int root, int input, struct errmsg *msg);
 
 #endif

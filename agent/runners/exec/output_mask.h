@@ -11,6 +11,6 @@
 /* Adds the values to the mask. Each place is the absolute path of a file, or the name of one of the
  * runner's variables. A place that cannot be read, or is too large for a secret, is skipped.
  * NOMEM. */
-NODISCARD struct status output_mask_fill(struct logmask *m, struct exec_words places);
+struct status output_mask_fill(struct logmask *m, struct exec_words places);
 
 #endif

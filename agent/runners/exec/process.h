@@ -57,12 +57,10 @@ bool process_apply(struct process *p, const struct exec_message *m);
 /* Whether the request need not wait longer. Only the size of its data is read. */
 bool process_has_news(const struct process *p, const struct exec_message *m);
 /* Appends the response to the request. NOMEM. */
-NODISCARD struct status process_respond(struct process *p, const struct exec_message *m,
-                                        struct buffer *out);
+struct status process_respond(struct process *p, const struct exec_message *m, struct buffer *out);
 /* Appends the last response of a process that has exited: the end of its unacknowledged output, in
  * at most bytes_max bytes. NOMEM. */
-NODISCARD struct status process_respond_last(const struct process *p, size_t bytes_max,
-                                             struct buffer *out);
+struct status process_respond_last(const struct process *p, size_t bytes_max, struct buffer *out);
 
 /* Fills in what to wait for, and then handles what has happened. */
 void process_poll(const struct process *p, struct pollfd fds[LAUNCH_FDS]);

@@ -52,7 +52,7 @@ static inline bool api_request_is_for_url(const struct http_request *r)
 bool api_request_upgrades(const struct http_request *r);
 
 /* NOT_FOUND for an unknown path or method, INVALID, NOMEM. */
-NODISCARD struct status api_request_decode(const struct http_request *r, struct arena *arena,
-                                           struct api_request *out, struct errmsg *msg);
+struct status api_request_decode(const struct http_request *r, struct arena *arena,
+                                 struct api_request *out, struct errmsg *msg);
 
 #endif

@@ -25,7 +25,7 @@ static inline bool api_answer_goes_on(const struct runner_answer *a)
 }
 
 /* Appends the line of JSON that ends a stream after this last answer. NOMEM. */
-NODISCARD struct status api_response_verdict(const struct runner_answer *a, struct buffer *out);
+struct status api_response_verdict(const struct runner_answer *a, struct buffer *out);
 
 /* What a batch says of one ASK; the caller owns it. NULL: no memory. */
 json_t *api_response_item(const struct runner_ask *ask, const struct runner_answer *a);

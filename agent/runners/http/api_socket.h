@@ -45,11 +45,10 @@ struct api_socket {
 /* The struct may not move. The owner then sets the first three fields of `calls`. */
 void api_socket_init(struct api_socket *s, int epoll_fd);
 /* INVALID for a path that is too long, or what the system says. */
-NODISCARD struct status api_socket_listen(struct api_socket *s, const char *path,
-                                          struct errmsg *msg);
+struct status api_socket_listen(struct api_socket *s, const char *path, struct errmsg *msg);
 /* Opens a free port whose requests go to the function. LIMIT, or what the system says. */
-NODISCARD struct status api_socket_listen_for(struct api_socket *s, const char *function,
-                                              uint16_t *port, struct errmsg *msg);
+struct status api_socket_listen_for(struct api_socket *s, const char *function, uint16_t *port,
+                                    struct errmsg *msg);
 /* Around a memory snapshot: Debian 12's runsc cannot save a TCP socket that epoll watches. */
 void api_socket_park(struct api_socket *s, bool parks);
 /* Makes descriptors for the clients available. Processes that have started keep the soft limit. */

@@ -223,7 +223,7 @@ static bool output_relay(struct api_stream *s, const struct runner_answer *a)
                                      : items_relay(s, a, &body);
     buffer_close(&body);
     if (!status_is_ok(status)) {
-        (void)status_prefix(&msg, status, "the function's response");
+        status_ignore(status_prefix(&msg, status, "the function's response"));
         fail(s, &(struct runner_answer){.code = STATUS_FAILED,
                                         .invocation = a->invocation,
                                         .data = bytes_of(msg.text, strlen(msg.text))});

@@ -46,13 +46,13 @@ struct backend {
 
 /* Gives PORT and SKEP_SOCKET their defaults, replaces both variables in argv, and starts the
  * program in the directory. INVALID for a bad PORT; FAILED with the reason. */
-NODISCARD struct status backend_start(struct backend *b, const char *directory, char **argv,
-                                      struct errmsg *msg);
+struct status backend_start(struct backend *b, const char *directory, char **argv,
+                            struct errmsg *msg);
 
 /* Starts a command beside the server, with the same variables, directory and replacements. Its
  * standard output and error go to output_fd. FAILED with the reason. */
-NODISCARD struct status backend_command_start(struct backend *b, char **argv, int output_fd,
-                                              struct errmsg *msg);
+struct status backend_command_start(struct backend *b, char **argv, int output_fd,
+                                    struct errmsg *msg);
 
 /* Connects to each address that the server may listen on. Returns the first connection, which is
  * non-blocking and the caller's to close, or -1. */

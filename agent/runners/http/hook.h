@@ -27,7 +27,7 @@ struct hook {
 void hook_take(struct hook *h, const char *name, const char *prefix);
 bool hook_exists(const struct hook *h);
 /* Starts the command as backend.command. FAILED, IO. */
-NODISCARD struct status hook_start(struct hook *h, struct backend *b, struct errmsg *msg);
+struct status hook_start(struct hook *h, struct backend *b, struct errmsg *msg);
 /* Copies what has arrived to the log. Returns false once all writers have closed the pipe; the
  * caller then calls hook_close. */
 bool hook_read(struct hook *h);

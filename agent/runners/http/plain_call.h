@@ -12,7 +12,7 @@
 enum { PLAIN_CALL_TEXT_BYTES = 768 };
 
 /* Appends the request, with the headers of the invocation's trace context. NOMEM. */
-NODISCARD struct status plain_call_request(const struct runner_frame *invoke, struct buffer *out);
+struct status plain_call_request(const struct runner_frame *invoke, struct buffer *out);
 
 /* False until the response's head is complete. */
 bool plain_call_has_failed(const struct http_response *response);

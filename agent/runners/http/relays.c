@@ -512,7 +512,7 @@ static void on_data(struct relays *all, struct relay *r, struct bytes data)
         s = buffer_append(&r->output, data.data, data.size);
     }
     if (!status_is_ok(s)) {
-        (void)status_prefix(&msg, s, "the server's response");
+        status_ignore(status_prefix(&msg, s, "the server's response"));
         fail(all, r, s.code == STATUS_NOMEM ? STATUS_NOMEM : STATUS_FAILED, msg.text);
         return;
     }

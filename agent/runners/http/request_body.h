@@ -20,7 +20,7 @@ void request_body_init(struct request_body *b, const struct runner_frame *invoke
 void request_body_close(struct request_body *b);
 
 /* Takes an ITEM. NOMEM. */
-NODISCARD struct status request_body_add(struct request_body *b, const struct runner_frame *item);
+struct status request_body_add(struct request_body *b, const struct runner_frame *item);
 /* Writes what waits. False: a part is left, and errno says why. */
 bool request_body_write(struct request_body *b, int fd);
 /* Call it before the socket of a failed request is closed. If the body is incomplete, the close

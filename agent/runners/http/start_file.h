@@ -22,6 +22,6 @@ enum start_file_state { START_FILE_ABSENT, START_FILE_STARTING, START_FILE_PARKE
 void start_file_offer(void);
 enum start_file_state start_file_state(void);
 /* Writes the restored instance's variables into the file. IO. */
-NODISCARD struct status start_file_restored(struct errmsg *msg);
+struct status start_file_restored(struct errmsg *msg);
 
 #endif

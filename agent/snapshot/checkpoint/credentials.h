@@ -15,7 +15,7 @@
 const char *credentials_changed(const char *status, const char *identity, struct host_ids ids);
 
 /* Checks all threads. UNSUPPORTED, IO. */
-NODISCARD struct status credentials_check(const struct tree *t, const char *identity,
-                                          struct host_ids ids, struct errmsg *msg);
+struct status credentials_check(const struct tree *t, const char *identity, struct host_ids ids,
+                                struct errmsg *msg);
 
 #endif

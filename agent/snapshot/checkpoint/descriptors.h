@@ -59,27 +59,26 @@ struct descriptors {
 
 /* Reads the lists of all processes, and adds the rows of children. UNSUPPORTED names a descriptor
  * that cannot be carried. Close it in every case. */
-NODISCARD struct status descriptors_open(struct descriptors *all, struct tree *t, struct memory *to,
-                                         struct errmsg *msg);
+struct status descriptors_open(struct descriptors *all, struct tree *t, struct memory *to,
+                               struct errmsg *msg);
 void descriptors_close(struct descriptors *all);
 
 /* Finds the host's IDs of a cell with a writable root, by its process 1. IO. */
-NODISCARD struct status root_files_ids(pid_t pid, struct host_ids *out, struct errmsg *msg);
+struct status root_files_ids(pid_t pid, struct host_ids *out, struct errmsg *msg);
 /* Packs the changes of a writable root into the empty memory, and marks the maps of its files.
  * UNSUPPORTED: the changes exceed a limit. */
-NODISCARD struct status root_files_write(struct descriptors *all, struct host_ids ids,
-                                         struct errmsg *msg);
+struct status root_files_write(struct descriptors *all, struct host_ids ids, struct errmsg *msg);
 
 /* Adds rows for maps of shared memory that other processes map too, or have a descriptor of, and
  * marks them as written. */
-NODISCARD struct status descriptors_share(struct descriptors *all, struct errmsg *msg);
+struct status descriptors_share(struct descriptors *all, struct errmsg *msg);
 
 /* Adds the rows of process 1, and their content to the memory. UNSUPPORTED as above. */
-NODISCARD struct status descriptors_write(struct descriptors *all, struct errmsg *msg);
+struct status descriptors_write(struct descriptors *all, struct errmsg *msg);
 
 /* Notes the caches, and the mapped files in volumes. Adds rows for the maps that can be made from
  * the file again, and marks them as written. */
-NODISCARD struct status volumes_map(struct descriptors *all, struct errmsg *msg);
+struct status volumes_map(struct descriptors *all, struct errmsg *msg);
 
 /* ---- Between the files ---- */
 
@@ -97,35 +96,31 @@ bool descriptor_is_same(const struct descriptor *a, const struct descriptor *b);
 
 /* Adds a descriptor that process 1 makes for other processes, like d but for the number. Moves all
  * items. UNSUPPORTED: too many; NOMEM. */
-NODISCARD struct status descriptor_add_common(struct descriptors *all, const struct descriptor *d,
-                                              struct descriptor **added, struct errmsg *msg);
+struct status descriptor_add_common(struct descriptors *all, const struct descriptor *d,
+                                    struct descriptor **added, struct errmsg *msg);
 
 /* Returns the number under which other processes can inherit this item; adds it if needed. Errors
  * as above. */
-NODISCARD struct status descriptor_lend(struct descriptors *all, size_t index, uint32_t *common_fd,
-                                        struct errmsg *msg);
+struct status descriptor_lend(struct descriptors *all, size_t index, uint32_t *common_fd,
+                              struct errmsg *msg);
 
 /* Whether the pipe's other end is open, but not in this cell. */
 bool pipe_leads_outside(const struct descriptors *all, const struct descriptor *d);
 
 /* Fill the descriptor's row, and the row of its other end. */
-NODISCARD struct status pipe_write(struct descriptors *all, struct descriptor *d,
-                                   struct errmsg *msg);
-NODISCARD struct status socket_write(struct descriptors *all, struct descriptor *d,
-                                     struct errmsg *msg);
+struct status pipe_write(struct descriptors *all, struct descriptor *d, struct errmsg *msg);
+struct status socket_write(struct descriptors *all, struct descriptor *d, struct errmsg *msg);
 
 /* Fills the rows of all TCP connections within the cell, and marks them as done. */
-NODISCARD struct status tcp_connections_write(struct descriptors *all, struct errmsg *msg);
+struct status tcp_connections_write(struct descriptors *all, struct errmsg *msg);
 /* Fills the row of any other TCP socket; fd is borrowed from it. */
-NODISCARD struct status tcp_write(struct descriptors *all, struct descriptor *d, int fd,
-                                  struct errmsg *msg);
+struct status tcp_write(struct descriptors *all, struct descriptor *d, int fd, struct errmsg *msg);
 
 /* Fills in the buffer sizes and timeouts in which fd differs from a new socket of its kind. */
-NODISCARD struct status socket_options_write(struct descriptor *d, int fd, int fresh,
-                                             struct errmsg *msg);
+struct status socket_options_write(struct descriptor *d, int fd, int fresh, struct errmsg *msg);
 
 /* Moves this program into the cell's network namespace. */
-NODISCARD struct status descriptors_join_network(const struct descriptors *all, struct errmsg *msg);
+struct status descriptors_join_network(const struct descriptors *all, struct errmsg *msg);
 
 /* Whether fd (or -1) is a file of a writable root, and not of a mount in it. */
 bool root_files_have(const struct descriptors *all, int fd);
@@ -133,13 +128,13 @@ bool root_files_have(const struct descriptors *all, int fd);
 /* Whether the cell has a scratch disk; with a path, whether that lies on it. */
 bool volumes_have_scratch(const struct descriptors *all, const char *path);
 /* If the path lies in a cache or directory, adds the row by which a restore checks the file. */
-NODISCARD struct status volumes_expect(struct descriptors *all, const char *path,
-                                       const struct stat *file, struct errmsg *msg);
+struct status volumes_expect(struct descriptors *all, const char *path, const struct stat *file,
+                             struct errmsg *msg);
 
 /* The path of a file below /tmp or /dev/shm; false: it is not there. */
 bool tmp_find(const struct descriptors *all, dev_t device, uint64_t inode, char *path, size_t size);
 
 /* Adds rows for what lies below /tmp and /dev/shm. */
-NODISCARD struct status tmp_write(struct descriptors *all, struct errmsg *msg);
+struct status tmp_write(struct descriptors *all, struct errmsg *msg);
 
 #endif

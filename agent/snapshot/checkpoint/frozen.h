@@ -35,23 +35,23 @@ struct frozen {
 
 /* Stops every thread. UNSUPPORTED when the process cannot be frozen now, with the reason; DENIED,
  * NOT_FOUND. Close it in every case. */
-NODISCARD struct status frozen_open(struct frozen *f, pid_t pid, struct errmsg *msg);
+struct status frozen_open(struct frozen *f, pid_t pid, struct errmsg *msg);
 
 /* Gives back borrowed registers and lets the process go on. Safe on zeroed memory. */
 void frozen_close(struct frozen *f);
 
 /* frozen_call works between these two calls. call_at: the address of a syscall instruction in the
  * process. */
-NODISCARD struct status frozen_borrow(struct frozen *f, uint64_t call_at, struct errmsg *msg);
-NODISCARD struct status frozen_return(struct frozen *f, struct errmsg *msg);
+struct status frozen_borrow(struct frozen *f, uint64_t call_at, struct errmsg *msg);
+struct status frozen_return(struct frozen *f, struct errmsg *msg);
 
 /* Makes a system call with up to three arguments in thread t; *result is what the kernel returned,
  * -errno on its failure. IO when the thread is lost. */
-NODISCARD struct status frozen_call(struct frozen *f, struct frozen_thread *t, long number,
-                                    const uint64_t arguments[3], int64_t *result);
+struct status frozen_call(struct frozen *f, struct frozen_thread *t, long number,
+                          const uint64_t arguments[3], int64_t *result);
 
 /* Reads the process's memory; all or IO. */
-NODISCARD struct status frozen_read(const struct frozen *f, uint64_t address, void *to, size_t size,
-                                    struct errmsg *msg);
+struct status frozen_read(const struct frozen *f, uint64_t address, void *to, size_t size,
+                          struct errmsg *msg);
 
 #endif

@@ -39,7 +39,7 @@ struct maps {
     size_t capacity;
 };
 
-NODISCARD struct status maps_open(struct maps *m, pid_t pid, struct errmsg *msg);
+struct status maps_open(struct maps *m, pid_t pid, struct errmsg *msg);
 void maps_close(struct maps *m);
 
 /* What was advised for the map, as SNAPSHOT_MAP_DONT_FORK and SNAPSHOT_MAP_LOCKED. */
@@ -50,23 +50,22 @@ void map_entry(const struct map *m, char *entry, size_t size);
 
 /* UNSUPPORTED if the address space is too small for snapshots. `stack` is an address in a program's
  * first stack. */
-NODISCARD struct status maps_refuse_address_space(uint64_t stack, struct errmsg *msg);
+struct status maps_refuse_address_space(uint64_t stack, struct errmsg *msg);
 
 /* Finds a syscall instruction in the kernel's own code page of the process. */
-NODISCARD struct status maps_find_call(const struct maps *m, const struct frozen *f,
-                                       uint64_t *address, struct errmsg *msg);
+struct status maps_find_call(const struct maps *m, const struct frozen *f, uint64_t *address,
+                             struct errmsg *msg);
 
 /* Splits the private file map at `index`, so that each run of at least `bytes_min` that still
  * equals the file is a map without has_own_pages. *parts is the number of maps that take its place.
  * Moves all items. IO, NOMEM. */
-NODISCARD struct status maps_split(struct maps *m, size_t index, pid_t pid, uint64_t bytes_min,
-                                   size_t *parts, struct errmsg *msg);
+struct status maps_split(struct maps *m, size_t index, pid_t pid, uint64_t bytes_min, size_t *parts,
+                         struct errmsg *msg);
 
 /* Adds rows for all maps that have none and copies their content. UNSUPPORTED names a map that
  * cannot be carried. */
-NODISCARD struct status maps_write(const struct maps *m, const struct frozen *f,
-                                   struct snapshot_draft *draft, struct memory *to,
-                                   struct errmsg *msg);
+struct status maps_write(const struct maps *m, const struct frozen *f, struct snapshot_draft *draft,
+                         struct memory *to, struct errmsg *msg);
 
 /* Whether the path is that of a device node of NVIDIA's driver. */
 bool path_is_gpu_device(const char *path);

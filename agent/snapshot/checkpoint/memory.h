@@ -20,13 +20,12 @@ struct memory {
 
 /* Begins the memory file. fd is an empty file. bytes_max bounds the bytes written there: the
  * process decides how much memory it has, and pays for none of it here. NOMEM. */
-NODISCARD struct status memory_open(struct memory *m, int fd, uint64_t bytes_max,
-                                    struct errmsg *msg);
+struct status memory_open(struct memory *m, int fd, uint64_t bytes_max, struct errmsg *msg);
 void memory_close(struct memory *m);
 
 /* Counts what the caller has written to the file itself, before anything is reserved. UNSUPPORTED:
  * over the limit; IO. */
-NODISCARD struct status memory_adopt(struct memory *m, struct errmsg *msg);
+struct status memory_adopt(struct memory *m, struct errmsg *msg);
 
 /* Reserves `bytes` at the end, rounded up to pages; they are holes until memory_copy or memory_put
  * fills them. Returns their offset. Exceeding a limit becomes an error of the next copy. */
@@ -35,14 +34,14 @@ uint64_t memory_reserve(struct memory *m, uint64_t bytes);
 /* Copies bytes of `from` (a file, or a process's memory) at `position` to `offset`. Pages that
  * cannot be read because a file behind them has ended stay holes. UNSUPPORTED: over the limit; IO,
  * NOMEM. */
-NODISCARD struct status memory_copy(struct memory *m, int from, uint64_t position, uint64_t bytes,
-                                    uint64_t offset, struct errmsg *msg);
+struct status memory_copy(struct memory *m, int from, uint64_t position, uint64_t bytes,
+                          uint64_t offset, struct errmsg *msg);
 
 /* Writes bytes at `offset`. Errors as above. */
-NODISCARD struct status memory_put(struct memory *m, const void *data, size_t size, uint64_t offset,
-                                   struct errmsg *msg);
+struct status memory_put(struct memory *m, const void *data, size_t size, uint64_t offset,
+                         struct errmsg *msg);
 
 /* Gives the file its whole size. IO. */
-NODISCARD struct status memory_finish(struct memory *m, struct errmsg *msg);
+struct status memory_finish(struct memory *m, struct errmsg *msg);
 
 #endif

@@ -19,8 +19,7 @@ bool proc_path_leads_to(pid_t pid, const char *path, dev_t device, uint64_t inod
 
 /* Reads the whole file and puts a zero behind it, which size does not count. The buffer is emptied
  * first. */
-NODISCARD struct status proc_read(pid_t pid, const char *name, struct buffer *text,
-                                  struct errmsg *msg);
+struct status proc_read(pid_t pid, const char *name, struct buffer *text, struct errmsg *msg);
 
 /* The line after "KEY:" and its blanks, or NULL. Borrowed from text; it ends at a line's end. */
 const char *proc_find(const char *text, const char *key);
@@ -33,10 +32,9 @@ const char *proc_stat_field(const char *text, int number);
 uint32_t proc_inner(const char *status, const char *key);
 
 /* The number that a thread has inside its own pid namespace. */
-NODISCARD struct status proc_inner_tid(pid_t pid, pid_t tid, uint32_t *inner, struct errmsg *msg);
+struct status proc_inner_tid(pid_t pid, pid_t tid, uint32_t *inner, struct errmsg *msg);
 
 /* The target of a link, for people and for comparisons; IO when it does not fit. */
-NODISCARD struct status proc_link(pid_t pid, const char *name, char *path, size_t size,
-                                  struct errmsg *msg);
+struct status proc_link(pid_t pid, const char *name, char *path, size_t size, struct errmsg *msg);
 
 #endif

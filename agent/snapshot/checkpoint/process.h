@@ -10,11 +10,10 @@
 
 /* Refuses a process with state that cannot be carried: pending signals, POSIX timers. UNSUPPORTED
  * names it. */
-NODISCARD struct status process_refuse(const struct frozen *f, struct errmsg *msg);
+struct status process_refuse(const struct frozen *f, struct errmsg *msg);
 
 /* Adds rows for threads, signals and the auxiliary vector, and fills the header's fields. The
  * header's pid is there already. Call it between frozen_borrow and frozen_return. */
-NODISCARD struct status process_write(struct frozen *f, struct snapshot_draft *d,
-                                      struct errmsg *msg);
+struct status process_write(struct frozen *f, struct snapshot_draft *d, struct errmsg *msg);
 
 #endif

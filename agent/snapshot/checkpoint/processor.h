@@ -27,17 +27,16 @@ struct bytes processor_call_instruction(void);
 
 /* Refuses a thread with registers that a system call would destroy. Call it before the thread makes
  * any. UNAVAILABLE if a later attempt may succeed, otherwise UNSUPPORTED. */
-NODISCARD struct status processor_refuse(pid_t tid, struct errmsg *msg);
+struct status processor_refuse(pid_t tid, struct errmsg *msg);
 
 /* Fills the row's registers and thread pointer, and adds the thread's part of SNAPSHOT_XSAVE. The
  * process's first thread comes first. UNAVAILABLE, UNSUPPORTED, IO, NOMEM. */
-NODISCARD struct status processor_thread_write(const struct frozen_thread *t,
-                                               struct snapshot_thread *row,
-                                               struct snapshot_draft *d, struct errmsg *msg);
+struct status processor_thread_write(const struct frozen_thread *t, struct snapshot_thread *row,
+                                     struct snapshot_draft *d, struct errmsg *msg);
 
 /* Adds the state that all threads share. Call it after processor_thread_write and before
  * frozen_return. UNSUPPORTED, IO. */
-NODISCARD struct status processor_process_write(struct frozen *f, struct snapshot_draft *d,
-                                                struct errmsg *msg);
+struct status processor_process_write(struct frozen *f, struct snapshot_draft *d,
+                                      struct errmsg *msg);
 
 #endif

@@ -9,6 +9,6 @@
 #include <sys/types.h>
 
 /* pid is a process of the cell. UNSUPPORTED, IO. */
-NODISCARD struct status system_v_refuse(pid_t pid, struct errmsg *msg);
+struct status system_v_refuse(pid_t pid, struct errmsg *msg);
 
 #endif

@@ -20,8 +20,8 @@ uint16_t tcp_address_port(const union tcp_address *a);
 
 /* Describes the socket fd, which is borrowed from d and bound to `address`. Its buffer sizes and
  * timeouts go into the row of d. */
-NODISCARD struct status tcp_socket_read(const struct descriptors *all, struct descriptor *d, int fd,
-                                        const union tcp_address *address,
-                                        struct snapshot_tcp_socket *out, struct errmsg *msg);
+struct status tcp_socket_read(const struct descriptors *all, struct descriptor *d, int fd,
+                              const union tcp_address *address, struct snapshot_tcp_socket *out,
+                              struct errmsg *msg);
 
 #endif

@@ -25,7 +25,7 @@ struct tree {
 /* Stops all threads of process pid and of all its descendants; a child that is born meanwhile is
  * stopped, too. Fills in the headers' numbers, parents, sessions and groups. UNSUPPORTED names a
  * relation that cannot be made again. Errors of frozen_open. Close it in every case. */
-NODISCARD struct status tree_open(struct tree *t, pid_t pid, struct errmsg *msg);
+struct status tree_open(struct tree *t, pid_t pid, struct errmsg *msg);
 
 /* Lets all processes go on; their drafts stay. */
 void tree_release(struct tree *t);

@@ -22,7 +22,7 @@ struct snapshot_host {
 };
 
 /* UNSUPPORTED when the kernel gives processes no vdso, IO when one of the facts cannot be had. */
-NODISCARD struct status snapshot_host_facts(struct snapshot_host *out, struct errmsg *msg);
+struct status snapshot_host_facts(struct snapshot_host *out, struct errmsg *msg);
 
 /* Writes the fact `cpu`. Each architecture has its own file. */
 void snapshot_host_cpu(char *text, size_t size);

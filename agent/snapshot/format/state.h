@@ -16,7 +16,7 @@ uint64_t snapshot_page_bytes(void);
  * that is a multiple of 8. What holds afterwards cannot lead skep-restore out of the state or the
  * memory; that the registers make sense only the frozen program could say. CORRUPT with a message;
  * UNSUPPORTED for another version. */
-NODISCARD struct status snapshot_state_check(struct bytes state, struct errmsg *msg);
+struct status snapshot_state_check(struct bytes state, struct errmsg *msg);
 
 /* Whether the ranges ascend without touching, inside a memory of that size. */
 bool snapshot_ranges_ascend(const struct snapshot_range *ranges, size_t count,
@@ -46,24 +46,21 @@ struct snapshot_draft {
 void snapshot_draft_close(struct snapshot_draft *d);
 
 /* Appends one row (or, for sections of bytes, any number of them). NOMEM. */
-NODISCARD struct status snapshot_draft_add(struct snapshot_draft *d,
-                                           enum snapshot_section_kind section, const void *row,
-                                           size_t size);
+struct status snapshot_draft_add(struct snapshot_draft *d, enum snapshot_section_kind section,
+                                 const void *row, size_t size);
 
 /* Appends a string and says where it is. NOMEM. */
-NODISCARD struct status snapshot_draft_text(struct snapshot_draft *d, const char *text,
-                                            uint32_t *offset);
+struct status snapshot_draft_text(struct snapshot_draft *d, const char *text, uint32_t *offset);
 
 /* Appends the part to out, which holds the parts before it. NOMEM; LIMIT when all of it is over
  * SNAPSHOT_STATE_BYTES_MAX. */
-NODISCARD struct status snapshot_draft_encode(struct snapshot_draft *d, struct buffer *out,
-                                              struct errmsg *msg);
+struct status snapshot_draft_encode(struct snapshot_draft *d, struct buffer *out,
+                                    struct errmsg *msg);
 
 /* Appends to out (empty) a checked state with another working set: the pages of the memory that
  * process 1 is to have of its own from the start. They ascend, do not touch, and are
  * SNAPSHOT_RANGES_MAX at most. NOMEM, LIMIT. */
-NODISCARD struct status snapshot_state_set_ranges(struct bytes state,
-                                                  const struct snapshot_range *ranges, size_t count,
-                                                  struct buffer *out, struct errmsg *msg);
+struct status snapshot_state_set_ranges(struct bytes state, const struct snapshot_range *ranges,
+                                        size_t count, struct buffer *out, struct errmsg *msg);
 
 #endif

@@ -14,6 +14,6 @@
 /* pagemap: /proc/PID/pagemap of process 1 of an instance made from this checked state. Appends rows
  * of struct snapshot_range to out: those of SNAPSHOT_TOUCHED_BYTES_MAX and SNAPSHOT_RANGES_MAX that
  * come first. Takes a millisecond a hundred MB. NOMEM; NOT_FOUND when the process has ended. */
-NODISCARD struct status snapshot_touched_read(int pagemap, struct bytes state, struct buffer *out);
+struct status snapshot_touched_read(int pagemap, struct bytes state, struct buffer *out);
 
 #endif

@@ -62,8 +62,8 @@ struct chunk *chunk_files_need(struct chunk_files *f, const struct digest *id);
  * when out of memory. chunk_files_know adds a chunk in it, or one more reference when it is known.
  * One id may lie in two places: a damaged chunk was written anew. NOMEM. */
 struct pack *chunk_files_pack(struct chunk_files *f, const struct file_id *id);
-NODISCARD struct status chunk_files_know(struct chunk_files *f, struct pack *p,
-                                         const struct stored_chunk *c, struct chunk **out);
+struct status chunk_files_know(struct chunk_files *f, struct pack *p, const struct stored_chunk *c,
+                               struct chunk **out);
 /* Keeps a chunk that could not be read from new snapshots, which write their own. */
 void chunk_files_spoil(struct chunk_files *f, const struct file_id *pack,
                        const struct stored_chunk *c);
@@ -74,21 +74,21 @@ void chunk_files_settle(struct chunk_files *f);
 
 /* Begins a new pack, which its writer must end with pack_end. LIMIT (the disk is full), IO,
  * NOMEM. */
-NODISCARD struct status pack_begin(struct chunk_files *f, const struct file_id *id,
-                                   struct pack **out, struct errmsg *msg);
+struct status pack_begin(struct chunk_files *f, const struct file_id *id, struct pack **out,
+                         struct errmsg *msg);
 /* Writes a chunk behind the pack's last one; pack_take makes it the last. Needs no lock: a pack has
  * one writer. LIMIT, IO. */
-NODISCARD struct status pack_write(const struct chunk_files *f, const struct pack *p,
-                                   struct bytes sealed, struct errmsg *msg);
+struct status pack_write(const struct chunk_files *f, const struct pack *p, struct bytes sealed,
+                         struct errmsg *msg);
 /* Adds the chunk that pack_write wrote, `size` bytes, with one reference. When another pack has got
  * that chunk meanwhile, *out is that one. NOMEM. */
-NODISCARD struct status pack_take(struct chunk_files *f, struct pack *p, const struct digest *id,
-                                  size_t size, struct chunk **out, struct errmsg *msg);
+struct status pack_take(struct chunk_files *f, struct pack *p, const struct digest *id, size_t size,
+                        struct chunk **out, struct errmsg *msg);
 /* Cuts off written bytes that pack_take has not added. Needs no lock. */
 void pack_cut(const struct pack *p);
 /* Ends writing. The next chunk_files_settle removes an empty pack. */
 void pack_end(struct pack *p);
 /* Syncs the pack's file to the disk. Needs no lock: the file is named by its id. LIMIT, IO. */
-NODISCARD struct status pack_sync(int folder, const struct file_id *id, struct errmsg *msg);
+struct status pack_sync(int folder, const struct file_id *id, struct errmsg *msg);
 
 #endif

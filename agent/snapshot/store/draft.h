@@ -22,16 +22,15 @@ struct draft {
 };
 
 /* Begins a snapshot. IO when the system gives no random bytes. */
-NODISCARD struct status draft_open(struct draft *d, struct snapshot_store *s, struct errmsg *msg);
+struct status draft_open(struct draft *d, struct snapshot_store *s, struct errmsg *msg);
 /* Adds a row to the manifest; its number is manifest.chunks_count - 1. NOMEM. */
-NODISCARD struct status draft_row(struct draft *d, uint32_t place, const struct chunk_name *name);
+struct status draft_row(struct draft *d, uint32_t place, const struct chunk_name *name);
 /* Whether the store has the chunk of this row. The chunk then stays until draft_close. */
 bool draft_has(struct draft *d, size_t row);
 /* Stores the chunk of a row. LIMIT (no room), IO, NOMEM. */
-NODISCARD struct status draft_write(struct draft *d, size_t row, struct bytes sealed,
-                                    struct errmsg *msg);
+struct status draft_write(struct draft *d, size_t row, struct bytes sealed, struct errmsg *msg);
 /* Brings everything to the disk and into the index. Every row has its chunk. LIMIT, IO, NOMEM. */
-NODISCARD struct status draft_commit(struct draft *d, struct errmsg *msg);
+struct status draft_commit(struct draft *d, struct errmsg *msg);
 /* Drops everything that was not committed. Safe after a failed draft_open and on zeroed memory. */
 void draft_close(struct draft *d);
 

@@ -19,21 +19,20 @@
 
 /* Appends `size` bytes from `offset` on of a snapshot's manifest, or fewer at its end. NOT_FOUND,
  * DENIED (in quarantine), IO, NOMEM. */
-NODISCARD struct status snapshot_store_manifest(struct snapshot_store *s, const struct digest *name,
-                                                uint64_t offset, size_t size, struct buffer *out,
-                                                struct errmsg *msg);
+struct status snapshot_store_manifest(struct snapshot_store *s, const struct digest *name,
+                                      uint64_t offset, size_t size, struct buffer *out,
+                                      struct errmsg *msg);
 /* Appends the chunk with that number in the manifest: at most CHUNK_SEALED_BYTES_MAX. NOT_FOUND
  * also for a number that is too high; the rest as of snapshot_store_get. */
-NODISCARD struct status snapshot_store_chunk(struct snapshot_store *s, const struct digest *name,
-                                             uint64_t number, struct buffer *out,
-                                             struct errmsg *msg);
+struct status snapshot_store_chunk(struct snapshot_store *s, const struct digest *name,
+                                   uint64_t number, struct buffer *out, struct errmsg *msg);
 
 struct snapshot_fetch;
 
 /* Begins to fetch the snapshot of a manifest. EXISTS (the store has it, as good), DENIED (another
  * secret), CORRUPT, UNSUPPORTED, NOMEM, IO. */
-NODISCARD struct status snapshot_fetch_open(struct snapshot_fetch **out, struct snapshot_store *s,
-                                            struct bytes manifest, struct errmsg *msg);
+struct status snapshot_fetch_open(struct snapshot_fetch **out, struct snapshot_store *s,
+                                  struct bytes manifest, struct errmsg *msg);
 /* Returns what the manifest says: compare its key before you fetch chunks. */
 const struct snapshot_info *snapshot_fetch_info(const struct snapshot_fetch *f);
 /* Moves *first on to the next missing chunk, and returns how many missing chunks follow one another
@@ -54,16 +53,15 @@ struct checked_chunk {
 /* Checks a chunk that has arrived. Several threads may do so while another stores chunks. CORRUPT
  * (changed, another chunk, or the other agent has replaced the snapshot), INVALID (no such number),
  * NOMEM. */
-NODISCARD struct status snapshot_fetch_check(const struct snapshot_fetch *f,
-                                             struct chunk_checker *checker, uint32_t number,
-                                             struct bytes sealed, struct checked_chunk *out,
-                                             struct errmsg *msg);
+struct status snapshot_fetch_check(const struct snapshot_fetch *f, struct chunk_checker *checker,
+                                   uint32_t number, struct bytes sealed, struct checked_chunk *out,
+                                   struct errmsg *msg);
 /* Stores a chunk behind the previous one. LIMIT (no space), IO, NOMEM. */
-NODISCARD struct status snapshot_fetch_put(struct snapshot_fetch *f,
-                                           const struct checked_chunk *chunk, struct errmsg *msg);
+struct status snapshot_fetch_put(struct snapshot_fetch *f, const struct checked_chunk *chunk,
+                                 struct errmsg *msg);
 /* Adds the snapshot to the store; it is on disk then. INVALID while chunks are missing; LIMIT, IO,
  * NOMEM. */
-NODISCARD struct status snapshot_fetch_commit(struct snapshot_fetch *f, struct errmsg *msg);
+struct status snapshot_fetch_commit(struct snapshot_fetch *f, struct errmsg *msg);
 /* Frees the fetch, and removes chunks that were not committed. NULL is fine. */
 void snapshot_fetch_close(struct snapshot_fetch *f);
 

@@ -151,8 +151,8 @@ bool snapshot_key_differs(const struct snapshot_key *made, const struct snapshot
         is = is[0] != '\0' ? is : "none";
         int was_bytes = shown_bytes(was);
         int is_bytes = shown_bytes(is);
-        (void)status_fail(msg, STATUS_CONFLICT, "%s: %s %.*s and %s %.*s", p->label, p->was,
-                          was_bytes, was, p->is, is_bytes, is);
+        status_ignore(status_fail(msg, STATUS_CONFLICT, "%s: %s %.*s and %s %.*s", p->label, p->was,
+                                  was_bytes, was, p->is, is_bytes, is));
         return true;
     }
     return false;

@@ -39,15 +39,14 @@ struct snapshot_key {
 
 /* Appends one JSON object, always the same bytes for the same key. INVALID (a part that is not
  * UTF-8), NOMEM; out is unchanged then. */
-NODISCARD struct status snapshot_key_encode(const struct snapshot_key *key, struct buffer *out,
-                                            struct errmsg *msg);
+struct status snapshot_key_encode(const struct snapshot_key *key, struct buffer *out,
+                                  struct errmsg *msg);
 /* Decodes a key. INVALID: the text is no such object, or a part is missing, unknown or too long.
  * LIMIT: over SNAPSHOT_KEY_JSON_BYTES_MAX. *out is written only on success. */
-NODISCARD struct status snapshot_key_decode(struct bytes json, struct snapshot_key *out,
-                                            struct errmsg *msg);
+struct status snapshot_key_decode(struct bytes json, struct snapshot_key *out, struct errmsg *msg);
 /* The SHA-256 of what snapshot_key_encode writes: the snapshot's name. INVALID, NOMEM. */
-NODISCARD struct status snapshot_key_digest(const struct snapshot_key *key, struct digest *out,
-                                            struct errmsg *msg);
+struct status snapshot_key_digest(const struct snapshot_key *key, struct digest *out,
+                                  struct errmsg *msg);
 
 /* Whether a snapshot with the key `made` does not fit where `now` is asked for. msg (may be NULL)
  * has the first part that differs: "kernel: it was made on 6.1.0-18 and this node has 6.1.0-20". */

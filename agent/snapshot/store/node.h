@@ -11,13 +11,13 @@
 
 /* runners: the folder of the runners. root: of cells, or NULL, when functions without an image see
  * the machine's own programs. IO, NOMEM. */
-NODISCARD struct status snapshot_node_key(const char *runners, const char *root,
-                                          struct snapshot_key *out, struct errmsg *msg);
+struct status snapshot_node_key(const char *runners, const char *root, struct snapshot_key *out,
+                                struct errmsg *msg);
 /* The parts that stay while an agent runs; the others are empty. Does not block. IO. */
-NODISCARD struct status snapshot_node_machine(struct snapshot_key *out, struct errmsg *msg);
+struct status snapshot_node_machine(struct snapshot_key *out, struct errmsg *msg);
 /* Reads the parts that change while an agent runs, since packages are upgraded. */
-NODISCARD struct status snapshot_node_look(const char *runners, const char *root,
-                                           struct snapshot_key *key, struct errmsg *msg);
+struct status snapshot_node_look(const char *runners, const char *root, struct snapshot_key *key,
+                                 struct errmsg *msg);
 /* Makes the whole key: the node's parts and those of a function. image: zero for none. */
 void snapshot_key_of(const struct snapshot_key *node, const struct digest *revision,
                      const struct digest *image, struct snapshot_key *out);
@@ -33,15 +33,15 @@ bool snapshot_key_outdated(const struct snapshot_key *made, const struct snapsho
                            const char *gvisor, struct errmsg *msg);
 /* Whether the key's sandbox can restore an instance from that state. Errors as of
  * snapshot_state_check. */
-NODISCARD struct status snapshot_key_restores(const struct snapshot_key *key, struct bytes state,
-                                              struct errmsg *msg);
+struct status snapshot_key_restores(const struct snapshot_key *key, struct bytes state,
+                                    struct errmsg *msg);
 
 /* The id of a node's own secret. */
 #define NODE_SECRET "node"
 
 /* Reads the secret that seals this node's snapshots from the file, which is made if needed. DENIED
  * when others may read the file, CORRUPT, IO. */
-NODISCARD struct status snapshot_secret_load(const char *path, struct snapshot_secret *out,
-                                             struct errmsg *msg);
+struct status snapshot_secret_load(const char *path, struct snapshot_secret *out,
+                                   struct errmsg *msg);
 
 #endif

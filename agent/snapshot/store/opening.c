@@ -285,7 +285,7 @@ static struct status opening_run(struct opening *o, struct errmsg *msg)
             CHECK(pthread_join(lanes[i].thread, NULL) == 0);
         }
     } else {
-        (void)status_fail(msg, s.code, "out of memory");
+        status_ignore(status_fail(msg, s.code, "out of memory"));
     }
     for (unsigned i = 0; i < made; i++) {
         if (status_is_ok(s) && !status_is_ok(lanes[i].status)) {

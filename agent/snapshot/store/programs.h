@@ -23,7 +23,7 @@ enum {
 };
 
 /* root: of cells, or NULL. IO, NOMEM; LIMIT: over files_max. *out is written only on success. */
-NODISCARD struct status programs_sum(const char *root, size_t files_max, struct digest *out,
-                                     struct errmsg *msg);
+struct status programs_sum(const char *root, size_t files_max, struct digest *out,
+                           struct errmsg *msg);
 
 #endif

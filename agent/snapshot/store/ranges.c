@@ -36,7 +36,7 @@ struct status snapshot_store_set_ranges(struct snapshot_store *s, const struct d
         st = store_write(s, to, bytes_of(file.data, file.size), msg);
         pages_count(s, r.snapshot, status_is_ok(st) ? disk_bytes(file.size) : 0);
     } else {
-        (void)status_fail(msg, st.code, "ranges of pages: %s", status_text(st.code));
+        status_ignore(status_fail(msg, st.code, "ranges of pages: %s", status_text(st.code)));
     }
     buffer_close(&file);
     reading_end(&r, false);

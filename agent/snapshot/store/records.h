@@ -30,7 +30,7 @@ struct file_id {
 };
 
 /* Makes a random id. IO when the system gives no random bytes. */
-NODISCARD struct status file_id_make(struct file_id *out);
+struct status file_id_make(struct file_id *out);
 void file_id_format(const struct file_id *id, char out[FILE_ID_STRING_BYTES]);
 /* Reads the 32 digits at the beginning of text; false when they are not there. */
 bool file_id_parse(const char *text, struct file_id *out);
@@ -79,40 +79,37 @@ size_t snapshot_place_bytes(const struct snapshot_info *i, uint32_t place);
 
 /* Appends the file of a manifest, sealed under a new key. NOMEM, IO, INVALID (its snapshot's
  * key). */
-NODISCARD struct status snapshot_manifest_seal(const struct store_secret *secret,
-                                               const struct file_id *id,
-                                               const struct snapshot_manifest *m,
-                                               struct buffer *out, struct errmsg *msg);
+struct status snapshot_manifest_seal(const struct store_secret *secret, const struct file_id *id,
+                                     const struct snapshot_manifest *m, struct buffer *out,
+                                     struct errmsg *msg);
 /* id may be NULL: whichever it has. DENIED (another secret), CORRUPT (cut, changed, of another id),
  * UNSUPPORTED (of a later version), NOMEM. *out is written only on success. */
-NODISCARD struct status snapshot_manifest_open(const struct store_secret *secret,
-                                               const struct file_id *id, struct bytes file,
-                                               struct snapshot_manifest *out, struct errmsg *msg);
+struct status snapshot_manifest_open(const struct store_secret *secret, const struct file_id *id,
+                                     struct bytes file, struct snapshot_manifest *out,
+                                     struct errmsg *msg);
 /* The inner half of snapshot_manifest_open. CORRUPT, NOMEM. */
-NODISCARD struct status snapshot_manifest_decode(struct bytes body, struct snapshot_manifest *out,
-                                                 struct errmsg *msg);
+struct status snapshot_manifest_decode(struct bytes body, struct snapshot_manifest *out,
+                                       struct errmsg *msg);
 
 struct index_row {
     struct file_id id;
     struct snapshot_info info;
 };
 /* As for manifests. */
-NODISCARD struct status index_seal(const struct store_secret *secret, const struct index_row *rows,
-                                   size_t count, struct buffer *out, struct errmsg *msg);
+struct status index_seal(const struct store_secret *secret, const struct index_row *rows,
+                         size_t count, struct buffer *out, struct errmsg *msg);
 /* *rows is freed with mem_free. */
-NODISCARD struct status index_open(const struct store_secret *secret, struct bytes file,
-                                   struct index_row **rows, size_t *count, struct errmsg *msg);
-NODISCARD struct status index_decode(struct bytes body, struct index_row **rows, size_t *count,
-                                     struct errmsg *msg);
+struct status index_open(const struct store_secret *secret, struct bytes file,
+                         struct index_row **rows, size_t *count, struct errmsg *msg);
+struct status index_decode(struct bytes body, struct index_row **rows, size_t *count,
+                           struct errmsg *msg);
 
 /* Seals the working set of a snapshot. The caller has checked its ranges. NOMEM, IO. */
-NODISCARD struct status ranges_seal(const struct store_secret *secret, const struct file_id *id,
-                                    const struct snapshot_range *ranges, size_t count,
-                                    struct buffer *out);
+struct status ranges_seal(const struct store_secret *secret, const struct file_id *id,
+                          const struct snapshot_range *ranges, size_t count, struct buffer *out);
 /* Opens the working set of a snapshot; the caller checks its ranges. CORRUPT, DENIED, UNSUPPORTED,
  * NOMEM. *ranges is freed with mem_free. */
-NODISCARD struct status ranges_open(const struct store_secret *secret, const struct file_id *id,
-                                    struct bytes file, struct snapshot_range **ranges,
-                                    size_t *count);
+struct status ranges_open(const struct store_secret *secret, const struct file_id *id,
+                          struct bytes file, struct snapshot_range **ranges, size_t *count);
 
 #endif

@@ -37,8 +37,7 @@ struct snapshot_keys {
 };
 
 /* Derives the keys. NOMEM. The owner wipes them with snapshot_keys_wipe. */
-NODISCARD struct status snapshot_keys_derive(const struct seal_key *secret,
-                                             struct snapshot_keys *out);
+struct status snapshot_keys_derive(const struct seal_key *secret, struct snapshot_keys *out);
 void snapshot_keys_wipe(struct snapshot_keys *keys);
 
 struct chunk_name {
@@ -47,12 +46,12 @@ struct chunk_name {
 };
 
 /* Computes the name of 1 to SNAPSHOT_CHUNK_BYTES of content. NOMEM. */
-NODISCARD struct status chunk_name_of(const struct snapshot_keys *keys, struct bytes content,
-                                      struct chunk_name *out);
+struct status chunk_name_of(const struct snapshot_keys *keys, struct bytes content,
+                            struct chunk_name *out);
 /* Checks a chunk's content against its name. CORRUPT when the name differs: whoever knows a chunk's
  * key can seal anything under it. NOMEM. */
-NODISCARD struct status chunk_name_check(const struct snapshot_keys *keys,
-                                         const struct chunk_name *name, struct bytes content);
+struct status chunk_name_check(const struct snapshot_keys *keys, const struct chunk_name *name,
+                               struct bytes content);
 
 /* Buffers and contexts for sealing and opening many chunks: a few MiB. */
 struct chunk_sealer;
@@ -63,14 +62,14 @@ struct chunk_sealer *chunk_sealer_new(void);
 void chunk_sealer_free(struct chunk_sealer *c);
 
 /* Replaces what out holds by the sealed chunk. NOMEM, IO (no random bytes). */
-NODISCARD struct status chunk_seal(struct chunk_sealer *c, const struct chunk_name *name,
-                                   struct bytes content, struct buffer *out);
+struct status chunk_seal(struct chunk_sealer *c, const struct chunk_name *name,
+                         struct bytes content, struct buffer *out);
 /* Writes exactly size bytes to content. CORRUPT (changed, cut, another chunk, another length),
  * NOMEM; content is worthless then. */
-NODISCARD struct status chunk_open(struct chunk_sealer *c, const struct chunk_name *name,
-                                   struct bytes sealed, uint8_t *content, size_t size);
+struct status chunk_open(struct chunk_sealer *c, const struct chunk_name *name, struct bytes sealed,
+                         uint8_t *content, size_t size);
 /* The inner half of chunk_open: method and bytes. CORRUPT, NOMEM. */
-NODISCARD struct status chunk_unpack(struct chunk_sealer *c, struct bytes packed, uint8_t *content,
-                                     size_t size);
+struct status chunk_unpack(struct chunk_sealer *c, struct bytes packed, uint8_t *content,
+                           size_t size);
 
 #endif

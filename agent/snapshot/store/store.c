@@ -368,7 +368,7 @@ struct status reading_begin(struct snapshot_store *s, const struct digest *name,
         st = snapshot_manifest_open(store_secret(s), &p->id, bytes_of(file.data, file.size),
                                     &out->manifest, msg);
         if (!status_is_ok(st)) {
-            (void)status_prefix(msg, st, "%s/%s", s->path, file_name);
+            status_ignore(status_prefix(msg, st, "%s/%s", s->path, file_name));
         }
     }
     buffer_close(&file);

@@ -112,9 +112,8 @@ struct snapshot_store;
 /* Opens the folder and removes what an interrupted put or removal left. CORRUPT (the index is
  * damaged), DENIED (it is sealed with another secret, or the folder is not ours), UNSUPPORTED (of a
  * later version), IO, NOMEM. One store a folder: CONFLICT when a living process has it. */
-NODISCARD struct status snapshot_store_open(struct snapshot_store **out,
-                                            const struct snapshot_store_options *options,
-                                            struct errmsg *msg);
+struct status snapshot_store_open(struct snapshot_store **out,
+                                  const struct snapshot_store_options *options, struct errmsg *msg);
 /* Writes pending changes, wipes the keys, and frees the store; NULL is fine. No other call may be
  * running. */
 void snapshot_store_close(struct snapshot_store *s);
@@ -122,20 +121,19 @@ void snapshot_store_close(struct snapshot_store *s);
 /* Seals with another secret from this call on. Nothing is sealed again: stored snapshots stay in
  * use, and only snapshots of one secret share chunks. One call at a time; does not block on the
  * disk. NOMEM. */
-NODISCARD struct status snapshot_store_rotate(struct snapshot_store *s,
-                                              const struct snapshot_secret *secret);
+struct status snapshot_store_rotate(struct snapshot_store *s, const struct snapshot_secret *secret);
 
 /* Reports the sizes and counts of the store. Does not block on the disk. */
 void snapshot_store_stats(struct snapshot_store *s, struct snapshot_stats *out);
 /* All snapshots, oldest first; *out is freed with mem_free. NOMEM. Does not block on the disk. */
-NODISCARD struct status snapshot_store_list(struct snapshot_store *s, struct snapshot_info **out,
-                                            size_t *count);
+struct status snapshot_store_list(struct snapshot_store *s, struct snapshot_info **out,
+                                  size_t *count);
 /* Calls `visit` for each snapshot, under the store's lock. Does not block on the disk. */
 void snapshot_store_visit(struct snapshot_store *s,
                           void (*visit)(void *data, const struct snapshot_info *info), void *data);
 /* Finds one snapshot. NOT_FOUND. Does not block on the disk. */
-NODISCARD struct status snapshot_store_find(struct snapshot_store *s, const struct digest *name,
-                                            struct snapshot_info *out);
+struct status snapshot_store_find(struct snapshot_store *s, const struct digest *name,
+                                  struct snapshot_info *out);
 
 /* The result of a checkpoint. */
 struct snapshot_made {
@@ -150,10 +148,9 @@ struct snapshot_made {
  * LIMIT (over the limits above, alone more than half of bytes_max, or the disk is full), INVALID
  * (the key), IO, NOMEM. After a failure nothing of it is there; others may have been evicted for
  * it. */
-NODISCARD struct status snapshot_store_put(struct snapshot_store *s,
-                                           const struct snapshot_made *made,
-                                           const atomic_bool *cancel, struct digest *name,
-                                           struct errmsg *msg);
+struct status snapshot_store_put(struct snapshot_store *s, const struct snapshot_made *made,
+                                 const atomic_bool *cancel, struct digest *name,
+                                 struct errmsg *msg);
 
 struct snapshot_content {
     struct buffer state;
@@ -169,33 +166,31 @@ void snapshot_content_close(struct snapshot_content *c);
 /* Opens a snapshot into memory, and counts as a use. cancel as above. NOT_FOUND, DENIED (in
  * quarantine; msg has its reason), CORRUPT (msg names the file), CANCELED, IO, NOMEM. *out is
  * written only on success. */
-NODISCARD struct status snapshot_store_get(struct snapshot_store *s, const struct digest *name,
-                                           const atomic_bool *cancel, struct snapshot_content *out,
-                                           struct errmsg *msg);
+struct status snapshot_store_get(struct snapshot_store *s, const struct digest *name,
+                                 const atomic_bool *cancel, struct snapshot_content *out,
+                                 struct errmsg *msg);
 /* Reads and checks all of a snapshot's files, the content against its names, too. Errors as of
  * get. */
-NODISCARD struct status snapshot_store_verify(struct snapshot_store *s, const struct digest *name,
-                                              const atomic_bool *cancel, struct errmsg *msg);
+struct status snapshot_store_verify(struct snapshot_store *s, const struct digest *name,
+                                    const atomic_bool *cancel, struct errmsg *msg);
 
 /* Counts a use of a snapshot that is open already. Does not block on the disk: times and uses are
  * written with the next change, and when the store is closed. An unknown one is fine. */
 void snapshot_store_touch(struct snapshot_store *s, const struct digest *name);
 /* Records the working set that get returns; the ranges ascend and do not touch. INVALID, LIMIT,
  * NOT_FOUND, IO, NOMEM. */
-NODISCARD struct status snapshot_store_set_ranges(struct snapshot_store *s,
-                                                  const struct digest *name,
-                                                  const struct snapshot_range *ranges, size_t count,
-                                                  struct errmsg *msg);
+struct status snapshot_store_set_ranges(struct snapshot_store *s, const struct digest *name,
+                                        const struct snapshot_range *ranges, size_t count,
+                                        struct errmsg *msg);
 
 /* Takes a snapshot out of use: its content goes, its record stays with the reason (cut to fit).
  * Waits for those that read it. NOT_FOUND, IO, LIMIT (the disk is full: out of use all the same,
  * but the record may not outlive this store), NOMEM. */
-NODISCARD struct status snapshot_store_quarantine(struct snapshot_store *s,
-                                                  const struct digest *name, const char *reason,
-                                                  struct errmsg *msg);
+struct status snapshot_store_quarantine(struct snapshot_store *s, const struct digest *name,
+                                        const char *reason, struct errmsg *msg);
 /* Removes a snapshot, or the record of one. Waits for those that read it. NOT_FOUND; IO and the
  * like as above. */
-NODISCARD struct status snapshot_store_delete(struct snapshot_store *s, const struct digest *name,
-                                              struct errmsg *msg);
+struct status snapshot_store_delete(struct snapshot_store *s, const struct digest *name,
+                                    struct errmsg *msg);
 
 #endif

@@ -56,12 +56,10 @@ void snapshot_free(struct snapshot *p);
 struct snapshot *store_take(struct snapshot_store *s, size_t place);
 
 /* Evicts until `size` more bytes fit. The caller holds no lock. LIMIT when they never will. */
-NODISCARD struct status store_make_room(struct snapshot_store *s, uint64_t size,
-                                        struct errmsg *msg);
+struct status store_make_room(struct snapshot_store *s, uint64_t size, struct errmsg *msg);
 /* Adds a snapshot whose files are complete to the index, in place of one of the same name. IO,
  * LIMIT, NOMEM; nothing has changed then, and the snapshot is still the caller's. */
-NODISCARD struct status store_publish(struct snapshot_store *s, struct snapshot *taken,
-                                      struct errmsg *msg);
+struct status store_publish(struct snapshot_store *s, struct snapshot *taken, struct errmsg *msg);
 
 /* Replaces the index. The caller holds `changes`. */
 struct status store_index_write(struct snapshot_store *s, struct errmsg *msg);
@@ -69,11 +67,11 @@ struct status store_index_write(struct snapshot_store *s, struct errmsg *msg);
 struct status store_file_fail(const struct snapshot_store *s, const char *name, int error,
                               struct errmsg *msg);
 /* Writes and syncs a new file in the store's folder. LIMIT, IO; it is not there then. */
-NODISCARD struct status store_write(struct snapshot_store *s, const char *name, struct bytes data,
-                                    struct errmsg *msg);
+struct status store_write(struct snapshot_store *s, const char *name, struct bytes data,
+                          struct errmsg *msg);
 /* Appends a file. CORRUPT when it is not there, or larger than `max`. IO, NOMEM. */
-NODISCARD struct status store_read(const struct snapshot_store *s, const char *name, size_t max,
-                                   struct buffer *out, struct errmsg *msg);
+struct status store_read(const struct snapshot_store *s, const char *name, size_t max,
+                         struct buffer *out, struct errmsg *msg);
 
 /* A snapshot that is being read; it cannot be removed until reading_end. */
 struct reading {
@@ -83,11 +81,11 @@ struct reading {
 };
 /* Begins to read a snapshot. NOT_FOUND, DENIED (in quarantine), CORRUPT, IO, NOMEM; reading_end is
  * not needed then. */
-NODISCARD struct status reading_begin(struct snapshot_store *s, const struct digest *name,
-                                      struct reading *out, struct errmsg *msg);
+struct status reading_begin(struct snapshot_store *s, const struct digest *name,
+                            struct reading *out, struct errmsg *msg);
 /* The same without reading the manifest, which is megabytes long for a large snapshot. */
-NODISCARD struct status reading_hold(struct snapshot_store *s, const struct digest *name,
-                                     struct reading *out, struct errmsg *msg);
+struct status reading_hold(struct snapshot_store *s, const struct digest *name, struct reading *out,
+                           struct errmsg *msg);
 void reading_end(struct reading *r, bool used);
 /* Reads the working set, which is only advice; NULL when there is none that can be used. The caller
  * frees it with mem_free. */
@@ -96,7 +94,7 @@ void reading_ranges(const struct reading *r, struct snapshot_range **out, size_t
 int pack_open(const struct reading *r, uint32_t number);
 /* Reads a sealed chunk from its pack (fd, as pack_open gave it) to out, which has room for it.
  * CORRUPT (msg names the file), IO. */
-NODISCARD struct status sealed_read(const struct reading *r, int fd, const struct stored_chunk *c,
-                                    uint8_t *out, struct errmsg *msg);
+struct status sealed_read(const struct reading *r, int fd, const struct stored_chunk *c,
+                          uint8_t *out, struct errmsg *msg);
 
 #endif

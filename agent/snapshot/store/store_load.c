@@ -104,7 +104,7 @@ static struct status index_load(struct snapshot_store *s, struct errmsg *msg)
     if (status_is_ok(st)) {
         st = index_open(store_secret(s), bytes_of(file.data, file.size), &rows, &count, msg);
         if (!status_is_ok(st)) {
-            (void)status_prefix(msg, st, "%s/%s", s->path, INDEX_NAME);
+            status_ignore(status_prefix(msg, st, "%s/%s", s->path, INDEX_NAME));
         }
     }
     buffer_close(&file);
@@ -279,7 +279,8 @@ void snapshot_store_close(struct snapshot_store *s)
         return;
     }
     if (s->index_old) {
-        (void)store_index_write(s, NULL); /* Times and uses; what it is about is on disk already. */
+        /* Times and uses; what it is about is on disk already. */
+        status_ignore(store_index_write(s, NULL));
     }
     forget(s);
     if (s->folder >= 0) {

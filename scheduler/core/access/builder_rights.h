@@ -23,7 +23,7 @@ unsigned builder_of_function(const struct core *c, const char *function);
 
 /* DENIED if the function is a builder. Every call and spawn that is not part of a hold must pass
  * this check: a builder's instance runs any command that it is sent. */
-NODISCARD struct status builder_work_check(const struct function_spec *spec, struct errmsg *msg);
+struct status builder_work_check(const struct function_spec *spec, struct errmsg *msg);
 
 /* Called for each admitted call to a held instance. */
 void builder_owner_note(const struct core *c, struct core_time now, struct instance *i,
@@ -33,7 +33,7 @@ void builder_owner_note(const struct core *c, struct core_time now, struct insta
 const struct builder_owner *builder_owner_find(const struct core *c, struct core_time now,
                                                uint64_t agent, struct id128 instance);
 /* DENIED for a request that no deploy in the builder's namespace needs. */
-NODISCARD struct status builder_request_check(const struct core *c, struct id128 instance,
-                                              const struct message *m, struct errmsg *msg);
+struct status builder_request_check(const struct core *c, struct id128 instance,
+                                    const struct message *m, struct errmsg *msg);
 
 #endif

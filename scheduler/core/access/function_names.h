@@ -10,10 +10,9 @@ bool function_is_known(const struct core *c, const char *name);
 /* NOT_FOUND, with the nearest name that a function has; the text otherwise ends in the third
  * parameter. */
 #define SEE_FUNCTION_LIST "; see skep function list"
-NODISCARD struct status function_unknown(const struct core *c, const char *name,
-                                         const char *otherwise, struct errmsg *msg);
+struct status function_unknown(const struct core *c, const char *name, const char *otherwise,
+                               struct errmsg *msg);
 /* OK for a known name, and for "", which means all of them; otherwise as above. */
-NODISCARD struct status function_name_check(const struct core *c, const char *name,
-                                            struct errmsg *msg);
+struct status function_name_check(const struct core *c, const char *name, struct errmsg *msg);
 
 #endif

@@ -39,8 +39,8 @@ bool function_ports_include(const struct catalog *k, uint32_t port);
 bool function_port_is_on_trial(const struct core *c, const char *function);
 /* For a function without a URL: OK if it is about to get a port. Otherwise msg has the reason and
  * the remedy. */
-NODISCARD struct status function_port_check(const struct core *c, struct core_time now,
-                                            const struct catalog_function *f, struct errmsg *msg);
+struct status function_port_check(const struct core *c, struct core_time now,
+                                  const struct catalog_function *f, struct errmsg *msg);
 /* Finds a gateway that cannot open the port. */
 const struct gateway *function_port_blocker(const struct core *c, uint32_t port);
 

@@ -372,8 +372,9 @@ static const struct demand *demand_unmet(const struct asker *k, const struct req
 static void refusal_text(const struct core *c, const struct peer *p, const struct request *r,
                          const struct demand *d, struct errmsg *msg)
 {
-    (void)access_refusal(&c->catalog.access, p->who.name.text, right_named(r, d),
-                         d->somewhere ? NULL : &d->scope, core_rights_ms(c, c->gate.now), msg);
+    status_ignore(access_refusal(&c->catalog.access, p->who.name.text, right_named(r, d),
+                                 d->somewhere ? NULL : &d->scope, core_rights_ms(c, c->gate.now),
+                                 msg));
 }
 
 /* Outside of mode enforce. A peer is told once of each permission. */
@@ -397,7 +398,8 @@ static void would_refuse(struct core *c, struct peer *p, const struct asker *k,
         if (core_access_mode(c) == ACCESS_REPORT && p->notices && (p->told & right) == 0) {
             struct errmsg msg = {.text = ""};
             refusal_text(c, p, r, d, &msg);
-            (void)status_prefix(&msg, status_of(STATUS_DENIED), "mode enforce will refuse this");
+            status_ignore(
+                status_prefix(&msg, status_of(STATUS_DENIED), "mode enforce will refuse this"));
             p->told |= right;
             c->env.send(c->env.data, p->handle,
                         &(struct message){.type = MESSAGE_NOTICE, .notice = {.text = msg.text}});

@@ -66,14 +66,13 @@ void gate_cut_words(const struct core *c, const char *function, char *text);
 bool gate_may_redrive(const struct core *c, const struct peer *p, const struct job *j);
 
 /* DENIED if the peer could not begin a call of the function now. */
-NODISCARD struct status gate_check_stream(const struct core *c, const struct peer *p,
-                                          const char *function, struct errmsg *msg);
+struct status gate_check_stream(const struct core *c, const struct peer *p, const char *function,
+                                struct errmsg *msg);
 /* Whether the user could still put a chunk now. */
 bool gate_may_upload(struct core *c, struct core_time now, uint64_t peer);
 /* DENIED if the peer could not call a hold of the function now. The instance may be zero. */
-NODISCARD struct status gate_check_hold(const struct core *c, const struct peer *p,
-                                        const struct job *hold, struct id128 instance,
-                                        struct errmsg *msg);
+struct status gate_check_hold(const struct core *c, const struct peer *p, const struct job *hold,
+                              struct id128 instance, struct errmsg *msg);
 
 /* Goes on with a request that was held: judges it again, then hands it to core_env.admitted. */
 void gate_resume(struct core *c, struct core_time now, uint64_t peer, const struct message *m);

@@ -55,8 +55,8 @@ void gateways_forget(struct core *c, uint64_t peer);
 /* NULL: the peer is no gateway. */
 struct gateway *gateways_find(const struct core *c, uint64_t peer);
 /* Fails with the remedy if the gateway serves a name that none of its certificates covers. */
-NODISCARD struct status gateway_certificate_check(const struct core *c, const struct gateway *g,
-                                                  struct errmsg *msg);
+struct status gateway_certificate_check(const struct core *c, const struct gateway *g,
+                                        struct errmsg *msg);
 /* Returns the domain of its web.yaml, or else the setting that it follows. May be empty. */
 const char *gateway_domain(const struct core *c, const struct gateway *g);
 /* Finds a skep-web that has the host as a name of the API, or below its functions.domain. */

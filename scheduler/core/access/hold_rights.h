@@ -13,7 +13,6 @@ struct peer;
 void hold_rights_record(const struct core *c, const struct peer *p, struct opener *o,
                         struct command_spawn *s);
 /* DENIED, with a short reason, if the right that created the hold has ended by core.gate.now. */
-NODISCARD struct status hold_rights_check(const struct core *c, const struct job *j,
-                                          struct errmsg *msg);
+struct status hold_rights_check(const struct core *c, const struct job *j, struct errmsg *msg);
 
 #endif

@@ -18,15 +18,13 @@ struct nested_right {
 /* DENIED unless `calls` or `application` admits the callee, and a binding allows a callee in
  * another namespace. The same for a callee that does not exist, so that the answer reveals no
  * name. */
-NODISCARD struct status nested_rights_reach(const struct core *c, struct nested_right *r,
-                                            struct errmsg *msg);
+struct status nested_rights_reach(const struct core *c, struct nested_right *r, struct errmsg *msg);
 /* The same for new work. Also NOT_FOUND, and DENIED for a callee of a lower data class. */
-NODISCARD struct status nested_rights_check(const struct core *c, struct nested_right *r,
-                                            struct errmsg *msg);
+struct status nested_rights_check(const struct core *c, struct nested_right *r, struct errmsg *msg);
 /* nested_rights_check for a call. DENIED also if the revision is no longer stored. */
-NODISCARD struct status nested_rights_call(const struct core *c, const char *function,
-                                           const struct digest *revision, const char *callee,
-                                           struct errmsg *msg);
+struct status nested_rights_call(const struct core *c, const char *function,
+                                 const struct digest *revision, const char *callee,
+                                 struct errmsg *msg);
 /* Whether the job counts as the revision's own: a function of its manifest or application has
  * spawned it, or its deployer has spawned it in its application. To read or cancel the job, the
  * revision must also reach the job's function. */

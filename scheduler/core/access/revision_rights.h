@@ -18,9 +18,9 @@ const char *revision_gain(const struct function_spec *to, const struct function_
 
 /* The revision that a rollback means. wanted: a digest or a unique prefix; empty: the revision
  * that revision_previous finds. INVALID, NOT_FOUND. */
-NODISCARD struct status revision_choose(const struct core *c, const struct catalog_function *f,
-                                        const char *wanted, const struct catalog_revision **out,
-                                        struct errmsg *msg);
+struct status revision_choose(const struct core *c, const struct catalog_function *f,
+                              const char *wanted, const struct catalog_revision **out,
+                              struct errmsg *msg);
 
 /* Whether the invocation's function may have got other code since the invocation was spawned. */
 bool revision_changed_since(const struct catalog *c, const struct job *j);

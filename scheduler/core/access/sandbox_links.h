@@ -24,10 +24,9 @@ static inline bool call_is_visit(const struct call *m)
 /* The gate for a visit. False: it has been answered. */
 bool sandbox_links_admit(struct core *c, const struct peer *p, const struct message *m);
 /* DENIED once the link of an open visit has expired. */
-NODISCARD struct status sandbox_links_check_time(const struct core *c, uint64_t until_ms,
-                                                 struct errmsg *msg);
+struct status sandbox_links_check_time(const struct core *c, uint64_t until_ms, struct errmsg *msg);
 /* INVALID if the setting would put sandboxes on the same site as the API or the functions. */
-NODISCARD struct status sandbox_links_check_setting(const struct core *c, const char *key,
-                                                    const char *value, struct errmsg *msg);
+struct status sandbox_links_check_setting(const struct core *c, const char *key, const char *value,
+                                          struct errmsg *msg);
 
 #endif

@@ -7,7 +7,7 @@
 
 /* Reads the request as if the pool were new. *out borrows from it and from the arena. INVALID,
  * LIMIT. */
-NODISCARD struct status pool_changes_parse(const struct admin *request, struct arena *arena,
-                                           struct pool_spec *out, struct errmsg *msg);
+struct status pool_changes_parse(const struct admin *request, struct arena *arena,
+                                 struct pool_spec *out, struct errmsg *msg);
 
 #endif

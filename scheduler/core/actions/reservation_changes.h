@@ -6,8 +6,7 @@
 
 /* NOT_FOUND for an unknown namespace, CONFLICT for another namespace's selector without force. On
  * success, msg says what the change does. */
-NODISCARD struct status reservation_change_check(const struct core *c,
-                                                 const struct command_setting *change, bool force,
-                                                 struct errmsg *msg);
+struct status reservation_change_check(const struct core *c, const struct command_setting *change,
+                                       bool force, struct errmsg *msg);
 
 #endif

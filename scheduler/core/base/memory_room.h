@@ -10,8 +10,8 @@
 /* Whether there is room for an invocation with such an input. */
 bool memory_has_room(const struct core *c, size_t input_bytes);
 /* The same for a spawn; LIMIT says what to do. */
-NODISCARD struct status memory_take_work(const struct core *c, const struct command_spawn *s,
-                                         struct errmsg *msg);
+struct status memory_take_work(const struct core *c, const struct command_spawn *s,
+                               struct errmsg *msg);
 /* Returns what so many invocations, with frames of so many bytes, take of work_bytes_max. */
 struct share_use memory_use(struct share_use count, struct share_use bytes);
 

@@ -23,9 +23,8 @@ bool state_size_takes_input(const struct core *c, size_t input_bytes);
 /* The most that a deploy or a secret adds; 0 for other commands. */
 uint64_t state_size_growth(const struct command *cmd);
 /* LIMIT if so much more does not fit. */
-NODISCARD struct status state_size_takes_change(const struct core *c, uint64_t growth,
-                                                struct errmsg *msg);
+struct status state_size_takes_change(const struct core *c, uint64_t growth, struct errmsg *msg);
 /* LIMIT if no attempt should start. msg may be NULL. */
-NODISCARD struct status state_size_takes_outputs(const struct core *c, struct errmsg *msg);
+struct status state_size_takes_outputs(const struct core *c, struct errmsg *msg);
 
 #endif

@@ -53,9 +53,9 @@ struct restore_pin;
 /* Pins the pieces. NULL without any. */
 struct restore_pin *restore_pin(const struct restore *r);
 /* Any thread: appends a frame (u32 size | an encoded command_restore) a piece. */
-NODISCARD struct status restore_pin_encode(const struct restore_pin *p, struct parts *out);
+struct status restore_pin_encode(const struct restore_pin *p, struct parts *out);
 void restore_unpin(struct restore_pin *p); /* NULL is fine */
 /* Takes the frames that follow the jobs of a snapshot, replacing what r holds. CORRUPT. */
-NODISCARD struct status restore_load(struct restore *r, struct bytes frames, struct errmsg *msg);
+struct status restore_load(struct restore *r, struct bytes frames, struct errmsg *msg);
 
 #endif

@@ -29,9 +29,8 @@ void why_exercise(const struct core *c, const char *function, struct table *t);
 void exercise_runs_stop(struct core *c, struct core_time now, struct id128 run, const char *by);
 /* Takes a user's exercise.stop. On success msg holds the reply, and *of_cluster says whether the
  * user may stop the faults of daemons. DENIED, NOT_LEADER. */
-NODISCARD struct status exercise_runs_take_stop(struct core *c, struct core_time now, uint64_t peer,
-                                                struct id128 run, bool *of_cluster,
-                                                struct errmsg *msg);
+struct status exercise_runs_take_stop(struct core *c, struct core_time now, uint64_t peer,
+                                      struct id128 run, bool *of_cluster, struct errmsg *msg);
 /* Answers a drill whose fault the leader causes itself, as a daemon would. target: "agent/NAME", or
  * "function/NAME". The order itself is the committed step. out->message is valid until the next
  * event. */
@@ -40,8 +39,7 @@ void exercise_runs_own_state(const struct core *c, struct core_time now, const s
 
 /* exercise_requests.c: reads the arguments of exercise.check, .step or .status into a STEP, which
  * borrows from the request and the arena. INVALID, LIMIT, CONFLICT, UNSUPPORTED. */
-NODISCARD struct status exercise_step_read(const struct core *c, const struct admin *a,
-                                           struct arena *arena, struct command_exercise *out,
-                                           struct errmsg *msg);
+struct status exercise_step_read(const struct core *c, const struct admin *a, struct arena *arena,
+                                 struct command_exercise *out, struct errmsg *msg);
 
 #endif

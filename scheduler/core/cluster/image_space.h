@@ -35,13 +35,12 @@ struct space_plan {
 
 /* Lists the layers that must go before the next layer fits. LIMIT, with the remedy, if the bytes
  * would not fit even without all layers that may go. */
-NODISCARD struct status image_space_plan(const struct core *c, struct core_time now,
-                                         const struct space_request *r, struct space_plan *out,
-                                         struct errmsg *msg);
+struct status image_space_plan(const struct core *c, struct core_time now,
+                               const struct space_request *r, struct space_plan *out,
+                               struct errmsg *msg);
 /* CONFLICT unless a plan for that function may list the layer NAMESPACE/NAME@sha256:DIGEST. On
  * success, msg names the other revisions that lose the layer, or is empty. */
-NODISCARD struct status image_space_drop_check(const struct core *c, struct core_time now,
-                                               const char *function, const char *ref,
-                                               struct errmsg *msg);
+struct status image_space_drop_check(const struct core *c, struct core_time now,
+                                     const char *function, const char *ref, struct errmsg *msg);
 
 #endif

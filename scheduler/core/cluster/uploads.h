@@ -37,8 +37,8 @@ void uploads_store_estimated(struct core *c, bool is_estimate);
 uint64_t uploads_available(const struct core *c);
 /* Judges and counts a user's chunks that the store lacks. LIMIT names the namespace and its bound;
  * NOT_LEADER. */
-NODISCARD struct status uploads_admit(struct core *c, struct core_time now,
-                                      const struct upload *upload, struct errmsg *msg);
+struct status uploads_admit(struct core *c, struct core_time now, const struct upload *upload,
+                            struct errmsg *msg);
 /* The same for stored chunks that were last put or renewed in an earlier period. False: they must
  * not be renewed. */
 bool uploads_renew(struct core *c, struct core_time now, const struct upload *renewal);
@@ -73,8 +73,8 @@ bool uploads_make_space(struct core *c, struct core_time now, const char *space,
 /* The same for so many bytes, of a namespace or (if empty) of any. */
 bool uploads_evict(struct core *c, struct core_time now, const char *space, uint64_t bytes);
 /* As images_put_check, and then image_quota_store_check with this scheduler's store. */
-NODISCARD struct status uploads_save_check(const struct core *c, const struct image_spec *spec,
-                                           struct errmsg *msg);
+struct status uploads_save_check(const struct core *c, const struct image_spec *spec,
+                                 struct errmsg *msg);
 /* Notes that a build reuses the layer. The next tick writes that to the log. */
 void uploads_note_hit(const struct core *c, struct core_time now,
                       const struct catalog_image *layer);

@@ -31,8 +31,8 @@ struct webhook_post {
 bool webhook_posts_take(struct core *c, struct core_time now, enum webhook_kind kind,
                         struct webhook_post *out);
 /* Makes a test post, which may be in flight beside another post. NOT_FOUND; CONFLICT: paused. */
-NODISCARD struct status webhook_posts_test(const struct core *c, enum webhook_kind kind,
-                                           struct webhook_post *out, struct errmsg *msg);
+struct status webhook_posts_test(const struct core *c, enum webhook_kind kind,
+                                 struct webhook_post *out, struct errmsg *msg);
 /* Reports the end of a post. failure: NULL if the receiver has accepted it. */
 void webhook_posts_report(struct core *c, struct core_time now, const struct webhook_post *post,
                           const char *failure);

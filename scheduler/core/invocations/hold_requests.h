@@ -11,9 +11,8 @@ struct peer;
 
 /* For a spawn whose function exists: authorizes its options, and puts them into the command with
  * their images pinned. The command borrows from m and the arena. INVALID, DENIED, NOT_FOUND. */
-NODISCARD struct status hold_requests_fill(struct core *c, const struct peer *p,
-                                           const struct spawn *m, struct arena *a,
-                                           struct command_spawn *out, struct errmsg *msg);
+struct status hold_requests_fill(struct core *c, const struct peer *p, const struct spawn *m,
+                                 struct arena *a, struct command_spawn *out, struct errmsg *msg);
 /* If the hold runs and was renewed, gives its attempt and its agent the new timeout. j may be
  * NULL. */
 void hold_requests_renewed(struct core *c, struct core_time now, const struct job *j);

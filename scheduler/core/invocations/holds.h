@@ -14,18 +14,17 @@
 struct peer;
 
 /* Checks what a spawn of a hold asks for, and fills in the defaults of a hold. DENIED, INVALID. */
-NODISCARD struct status holds_spawn_fill(const struct peer *p, const struct spawn *m,
-                                         struct command_spawn *out, struct errmsg *msg);
+struct status holds_spawn_fill(const struct peer *p, const struct spawn *m,
+                               struct command_spawn *out, struct errmsg *msg);
 /* For a spawn whose function exists. DENIED if its tenant must run code under gVisor, and the
  * commands would run in a cell. LIMIT if it would exceed sandbox.max, which the replicas check
  * again. */
-NODISCARD struct status holds_spawn_check(const struct core *c, const struct command_spawn *s,
-                                          struct errmsg *msg);
+struct status holds_spawn_check(const struct core *c, const struct command_spawn *s,
+                                struct errmsg *msg);
 /* Finds the instance for a call that names a hold. NOT_FOUND: the hold has ended, has another
  * instance, or is not the caller's. UNAVAILABLE: the leader does not know yet. INVALID. */
-NODISCARD struct status holds_call_find(const struct core *c, const struct peer *p,
-                                        const struct call *m, struct instance **out,
-                                        struct errmsg *msg);
+struct status holds_call_find(const struct core *c, const struct peer *p, const struct call *m,
+                              struct instance **out, struct errmsg *msg);
 /* Takes what the agent reports about the instance's hold. */
 void holds_reported(struct core *c, struct instance *i, const struct instance_report *r);
 /* The agent has stopped the instance. If the result of its hold is missing, the hold waits for that

@@ -18,15 +18,14 @@ struct nested_spawn {
 };
 
 /* Gives the command of an agent's spawn its tenant, lineage and key, which point into n. */
-NODISCARD struct status nested_spawn_fill(const struct core *c, uint64_t peer,
-                                          const struct spawn *m, struct nested_spawn *n,
-                                          struct command_spawn *s, struct errmsg *msg);
+struct status nested_spawn_fill(const struct core *c, uint64_t peer, const struct spawn *m,
+                                struct nested_spawn *n, struct command_spawn *s,
+                                struct errmsg *msg);
 /* Handles an agent's call, outcome_query or child_change that core_admit_nested has let in. */
 void nested_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m);
 
 /* Writes the tenant under which the caller, which must run on the peer's node, spawns. */
-NODISCARD struct status nested_tenant(const struct core *c, uint64_t peer,
-                                      const struct caller *caller, struct name *out,
-                                      struct errmsg *msg);
+struct status nested_tenant(const struct core *c, uint64_t peer, const struct caller *caller,
+                            struct name *out, struct errmsg *msg);
 
 #endif

@@ -59,8 +59,8 @@ void nested_close(struct core *c);
 void nested_tick(struct core *c, struct core_time now);
 
 /* LIMIT if the namespace of the instance may begin no further wait. */
-NODISCARD struct status nested_waits_check(const struct core *c, const struct instance *i,
-                                           struct errmsg *msg);
+struct status nested_waits_check(const struct core *c, const struct instance *i,
+                                 struct errmsg *msg);
 struct nested_wait *nested_wait_begin(struct core *c, struct core_time now, struct instance *i,
                                       struct id128 invocation, uint32_t depth);
 void nested_wait_end(struct core *c, struct nested_wait *w);

@@ -44,7 +44,7 @@ static bool must_end(struct core *c, struct call_maker maker, const char *functi
     (void)snprintf(by, sizeof by, "function/%s", maker.function);
     audit_count(c, maker.peer->who.role == ROLE_USER ? maker.peer->by : by,
                 s->link_until_ms != 0 ? "sandbox.visit" : "call", function, STATUS_DENIED);
-    (void)status_prefix(why, status_of(STATUS_DENIED), "the stream was ended");
+    status_ignore(status_prefix(why, status_of(STATUS_DENIED), "the stream was ended"));
     return true;
 }
 

@@ -27,9 +27,8 @@ bool output_queue_is_first(const struct output_upload *u);
 uint64_t output_queue_count(const struct output_upload *u);
 
 /* Whether the upload may store another part. LIMIT: it waits. FAILED: it is preempted. */
-NODISCARD struct status output_queue_check(const struct core *c, struct core_time now,
-                                           struct output_upload *u, bool holds_parts,
-                                           struct errmsg *msg);
+struct status output_queue_check(const struct core *c, struct core_time now,
+                                 struct output_upload *u, bool holds_parts, struct errmsg *msg);
 /* Records that a part was refused for lack of space. */
 void output_queue_refused(struct output_upload *u, struct core_time now, const char *why);
 void output_queue_stored(struct output_upload *u);

@@ -13,8 +13,8 @@ enum { PINNED_CALLS_MAX = 1024 };
 #define PINNED_GONE_TEXT "the revision that the call names has stopped serving"
 
 /* Finds the side of the revision that begins with these digits. NOT_FOUND, INVALID. */
-NODISCARD struct status pinned_calls_side(const struct function_state *f, const char *prefix,
-                                          struct revision_state **out, struct errmsg *msg);
+struct status pinned_calls_side(const struct function_state *f, const char *prefix,
+                                struct revision_state **out, struct errmsg *msg);
 void pinned_calls_enter(struct attempt *a, bool first);
 void pinned_calls_leave(struct attempt *a);
 /* The argument of attempt_place_on for a call that is pinned to s. The old side of a release is

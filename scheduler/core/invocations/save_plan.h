@@ -23,9 +23,8 @@ struct save_plan {
 
 /* For a request that the gate has admitted. Errors as holds_call_find; also DENIED, UNSUPPORTED and
  * NOMEM. */
-NODISCARD struct status save_plan_make(const struct core *c, uint64_t peer,
-                                       const struct hold_save *m, struct save_plan *out,
-                                       struct errmsg *msg);
+struct status save_plan_make(const struct core *c, uint64_t peer, const struct hold_save *m,
+                             struct save_plan *out, struct errmsg *msg);
 /* How many images of the stack (the lowest first) stay below a new layer. */
 size_t save_plan_kept(struct catalog_image *const *stack, size_t count);
 /* False if the hold or its right has ended. *agent is 0 while its node is not connected. */

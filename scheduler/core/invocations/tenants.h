@@ -13,8 +13,7 @@ void tenants_limits(struct core *c);
 uint64_t tenants_namespace_queued_max(const struct core *c, const struct job_namespace *n);
 /* LIMIT when as many invocations of the tenant are queued or being committed as may be. tenant: as
  * jobs_tenant_name writes it. */
-NODISCARD struct status tenant_has_room(const struct core *c, const char *tenant,
-                                        struct errmsg *msg);
+struct status tenant_has_room(const struct core *c, const char *tenant, struct errmsg *msg);
 /* Writes the key of the setting that gives the tenant its limit `what`, such as "running". Returns
  * the setting's value, or "0". */
 const char *tenant_setting_find(const struct core *c, const char *tenant, const char *what,

@@ -34,7 +34,7 @@ int application_id_compare(const struct application_id *a, const struct applicat
 /* Returns the application of that name, with its list in the arena; count is 0 if there is none. */
 struct application application_find(const struct catalog *c, const char *name, struct arena *a);
 /* Returns NOT_FOUND with a message. */
-NODISCARD struct status application_unknown(const char *name, struct errmsg *msg);
+struct status application_unknown(const char *name, struct errmsg *msg);
 
 /* Whether the deploy of a Python App of that name has stored the secret, as for Secret.from_dict.
  * The secret's name decides that, as it does when a later deploy deletes unused secrets. */

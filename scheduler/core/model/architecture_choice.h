@@ -19,9 +19,8 @@ bool architecture_choice_is_open(const struct core *c);
 
 /* Chooses the architecture, unless the cluster has one or this leader has chosen. UNSUPPORTED
  * until a new cluster has its version; UNAVAILABLE. */
-NODISCARD struct status architecture_choice_make(struct core *c, struct core_time now,
-                                                 const struct architecture *wanted,
-                                                 struct errmsg *msg);
+struct status architecture_choice_make(struct core *c, struct core_time now,
+                                       const struct architecture *wanted, struct errmsg *msg);
 
 /* Forgets a choice that has left nothing in the catalog, as after a failed first deploy or the
  * removal of the only node. */

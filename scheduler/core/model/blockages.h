@@ -35,8 +35,8 @@ enum {
 
 /* Whether the leader's memory takes more outputs of f's namespace. If not, none of its attempts
  * should start. Costs no lookup; msg may be NULL. core_output_check is for payload files. */
-NODISCARD struct status work_bounds_outputs(const struct core *c, const struct function_state *f,
-                                            struct errmsg *msg);
+struct status work_bounds_outputs(const struct core *c, const struct function_state *f,
+                                  struct errmsg *msg);
 /* Whether the payload stores have refused an output of the function's namespace that still waits,
  * or the namespace has filled its share of the memory. No attempt of the function starts
  * meanwhile. False while its attempts may still free the space of inputs. */

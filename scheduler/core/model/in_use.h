@@ -50,9 +50,9 @@ void in_use_secrets_mark(struct core *c, struct core_time now);
 bool spec_mounts_cache(const struct function_spec *spec, const char *name);
 
 /* CONFLICT, with the remedy, if a deletion of that name would remove something that is in use. */
-NODISCARD struct status in_use_secret_check(const struct core *c, struct core_time now,
-                                            const char *name, struct errmsg *msg);
-NODISCARD struct status in_use_image_check(const struct core *c, struct core_time now,
-                                           const char *name, struct errmsg *msg);
+struct status in_use_secret_check(const struct core *c, struct core_time now, const char *name,
+                                  struct errmsg *msg);
+struct status in_use_image_check(const struct core *c, struct core_time now, const char *name,
+                                 struct errmsg *msg);
 
 #endif

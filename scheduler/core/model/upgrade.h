@@ -45,8 +45,7 @@ struct upgrade {
 
 /* UNSUPPORTED when the cluster's version does not have all that the command holds, or, for a new
  * version, when a member does not read it; msg says what needs which version, and the way there. */
-NODISCARD struct status upgrade_allows(const struct core *c, const struct command *cmd,
-                                       struct errmsg *msg);
+struct status upgrade_allows(const struct core *c, const struct command *cmd, struct errmsg *msg);
 /* The highest version that a member reads, or the cluster's. */
 uint32_t upgrade_possible(const struct core *c);
 /* Whether the configuration says how access begins, and the state does not have it yet. */

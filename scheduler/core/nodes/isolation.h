@@ -34,8 +34,7 @@ void isolation_follow(struct core *c);
 void isolation_look(struct core *c, struct core_time now, struct node *n);
 /* Asks for a round at once; node "": of all nodes that can be checked. *count: how many rounds.
  * NOT_FOUND, UNAVAILABLE with the obstacle. */
-NODISCARD struct status isolation_run(struct core *c, const char *node, uint32_t *count,
-                                      struct errmsg *msg);
+struct status isolation_run(struct core *c, const char *node, uint32_t *count, struct errmsg *msg);
 /* Milliseconds between rounds; 0: off. */
 uint64_t isolation_interval_ms(const struct core *c);
 

@@ -21,18 +21,17 @@ bool shutdown_drain_is_on(const struct catalog_node *k);
 
 /* Both compute the command for the node a->name; begin also takes deadline_ms. NOT_FOUND, INVALID;
  * UNAVAILABLE while other changes are in flight, since an operator's cordon may be among them. */
-NODISCARD struct status shutdown_drain_begin(struct core *c, struct core_time now,
-                                             const struct admin *a, struct shutdown_change *out,
-                                             struct errmsg *msg);
-NODISCARD struct status shutdown_drain_end(const struct core *c, const struct admin *a,
-                                           struct shutdown_change *out, struct errmsg *msg);
+struct status shutdown_drain_begin(struct core *c, struct core_time now, const struct admin *a,
+                                   struct shutdown_change *out, struct errmsg *msg);
+struct status shutdown_drain_end(const struct core *c, const struct admin *a,
+                                 struct shutdown_change *out, struct errmsg *msg);
 
 /* How far a node is: unknown, absent (not registered), ready, cordoned, draining or drained. */
 const char *shutdown_drain_state(const struct core *c, const char *node);
 
 /* The node's record. NOT_FOUND; UNAVAILABLE while changes are in flight, so that a host decides on
  * current state and cannot fill the log with its requests. */
-NODISCARD struct status shutdown_drain_node(const struct core *c, const char *name,
-                                            const struct catalog_node **out, struct errmsg *msg);
+struct status shutdown_drain_node(const struct core *c, const char *name,
+                                  const struct catalog_node **out, struct errmsg *msg);
 
 #endif

@@ -12,7 +12,7 @@
 
 /* Adds the orders for a runner, which then count as given out. The runner's id is in q->state, and
  * the number of orders that it can take in q->limit. NOT_FOUND, INVALID. */
-NODISCARD struct status pool_orders_fill(struct core *c, const struct query *q, struct table *t,
-                                         struct errmsg *msg);
+struct status pool_orders_fill(struct core *c, const struct query *q, struct table *t,
+                               struct errmsg *msg);
 
 #endif

@@ -21,8 +21,8 @@ struct pool_tally {
 };
 
 /* Visits the pools until fn fails. Visits none on a follower. */
-NODISCARD struct status pool_tally_each(const struct core *c,
-                                        struct status (*fn)(void *data, const struct pool_tally *p),
-                                        void *data);
+struct status pool_tally_each(const struct core *c,
+                              struct status (*fn)(void *data, const struct pool_tally *p),
+                              void *data);
 
 #endif

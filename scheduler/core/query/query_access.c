@@ -571,7 +571,7 @@ struct status ask_access_can(const struct core *c, const struct query *q, struct
         (void)snprintf(why.text, sizeof why.text,
                        "%s is not a token with that permission; see skep token list", i.user);
     } else {
-        (void)access_refusal(a, i.user, i.right, &i.scope, now_ms, &why);
+        status_ignore(access_refusal(a, i.user, i.right, &i.scope, now_ms, &why));
     }
     row_begin(t);
     put_bool(t, "allowed", b != NULL || k != NULL);

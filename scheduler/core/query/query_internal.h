@@ -8,13 +8,13 @@
 #include "scheduler/core/base/core_internal.h"
 
 /* Finds a function. NOT_FOUND with a message. */
-NODISCARD struct status find_function(const struct core *c, const char *name,
-                                      const struct catalog_function **out, struct errmsg *msg);
+struct status find_function(const struct core *c, const char *name,
+                            const struct catalog_function **out, struct errmsg *msg);
 
 /* For lists of functions, or of what belongs to them. NOT_FOUND for an unknown q->name or q->space,
  * unless the asker must not learn that. */
-NODISCARD struct status query_selection_check(const struct core *c, const struct query *q,
-                                              struct errmsg *msg);
+struct status query_selection_check(const struct core *c, const struct query *q,
+                                    struct errmsg *msg);
 /* Whether the function is in q->space, if that is set. */
 bool query_space_has(const struct query *q, const char *function);
 /* Whether the query asks for the function, and the asker may see it. */
@@ -23,8 +23,8 @@ bool query_selects(const struct core *c, const struct query *q, const char *func
 void put_id_or_none(struct table *t, const char *key, struct id128 id, char prefix);
 void put_digest_or_none(struct table *t, const char *key, const struct digest *d);
 /* The one invocation that has the ID, or whose ID begins so. NOT_FOUND, INVALID. */
-NODISCARD struct status find_job(const struct core *c, const char *name, const struct job **out,
-                                 struct errmsg *msg);
+struct status find_job(const struct core *c, const char *name, const struct job **out,
+                       struct errmsg *msg);
 
 static inline bool query_has(const char *field)
 {
@@ -141,8 +141,8 @@ struct health {
 struct health function_health(const struct core *c, struct core_time now,
                               const struct function_state *f);
 /* Fills the answer to the query "alerts" with what the last pass found. */
-NODISCARD struct status alerts_list(const struct core *c, const struct query *q, struct table *t,
-                                    struct errmsg *msg);
+struct status alerts_list(const struct core *c, const struct query *q, struct table *t,
+                          struct errmsg *msg);
 /* Adds rows of `why` for the alerts of that object, as the last pass found them. */
 void alerts_explain(const struct core *c, const char *object, struct table *t);
 

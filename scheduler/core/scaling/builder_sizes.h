@@ -23,7 +23,7 @@ struct builder_sizes builder_sizes_choose(const struct core *c, struct core_time
 
 /* UNSUPPORTED, with the remedy, if none of the builder's nodes has a writable root, and no other
  * node may come. */
-NODISCARD struct status builder_root_check(const struct core *c, struct core_time now,
-                                           const struct function_spec *builder, struct errmsg *msg);
+struct status builder_root_check(const struct core *c, struct core_time now,
+                                 const struct function_spec *builder, struct errmsg *msg);
 
 #endif

@@ -17,8 +17,8 @@ struct drain {
 };
 
 /* Takes the options of node.drain: deadline_ms, now. INVALID, and nothing is changed then. */
-NODISCARD struct status drain_ask(struct core *c, struct core_time now, const struct admin *a,
-                                  struct errmsg *msg);
+struct status drain_ask(struct core *c, struct core_time now, const struct admin *a,
+                        struct errmsg *msg);
 /* Follows the node's mode, before the functions are looked at, and before a start there. */
 void drain_look(struct core *c, struct core_time now, struct node *n);
 /* Closes and kills an instance on a draining node when its time is up. */

@@ -30,9 +30,9 @@ uint64_t namespace_active_weight(const struct core *c);
 struct namespace_capacity namespace_capacity_among(const struct core *c, const char *space,
                                                    uint64_t active_weight);
 /* Visits the namespaces that have functions, until fn fails. Visits none on a follower. */
-NODISCARD struct status
-namespace_capacity_each(const struct core *c,
-                        struct status (*fn)(void *data, const struct namespace_capacity *n),
-                        void *data);
+struct status namespace_capacity_each(const struct core *c,
+                                      struct status (*fn)(void *data,
+                                                          const struct namespace_capacity *n),
+                                      void *data);
 
 #endif

@@ -59,8 +59,7 @@ void log_store_close(struct log_store *s);
 
 /* Copies the log. Times after now_ms count as now_ms. It replaces a log of its instance that has
  * the same origin and ends earlier; CONFLICT if there is any other. INVALID. */
-NODISCARD struct status log_store_put(struct log_store *s, const struct stored_log *log,
-                                      uint64_t now_ms);
+struct status log_store_put(struct log_store *s, const struct stored_log *log, uint64_t now_ms);
 /* These borrow until the store changes. NULL: there is none. */
 struct log_entry *log_store_find(const struct log_store *s, struct id128 instance);
 const struct log_function *log_store_find_function(const struct log_store *s, const char *name);

@@ -25,7 +25,7 @@ struct audit_files_stats {
 };
 
 /* NOMEM. */
-NODISCARD struct status audit_files_open(struct server *s, struct errmsg *msg);
+struct status audit_files_open(struct server *s, struct errmsg *msg);
 /* Commits what a leader has counted, as far as it can. Calls `flushed` then, perhaps at once. */
 void audit_files_flush(struct server *s, void (*flushed)(struct server *s));
 /* Gives up a flush that is under way, and calls its `flushed`. */

@@ -127,7 +127,7 @@ void audit_owed_hand(struct audit_files *a, struct session *leader);
 void audit_leader_tick(struct audit_files *a, struct core_time now);
 void audit_leader_have(struct audit_files *a, uint64_t member, const struct audit_have *have);
 /* Appends the state's head, signed, and a NUL. */
-NODISCARD struct status audit_leader_sign(const struct audit_files *a, bool of_export,
-                                          struct buffer *out, struct errmsg *msg);
+struct status audit_leader_sign(const struct audit_files *a, bool of_export, struct buffer *out,
+                                struct errmsg *msg);
 
 #endif

@@ -51,7 +51,7 @@ void audit_file_name(const struct audit_file *f, char out[AUDIT_NAME_BYTES]);
 
 void audit_shelf_close(struct audit_shelf *s);
 /* LIMIT, NOMEM. */
-NODISCARD struct status audit_shelf_put(struct audit_shelf *s, const struct audit_file *f);
+struct status audit_shelf_put(struct audit_shelf *s, const struct audit_file *f);
 void audit_shelf_remove(struct audit_shelf *s, const struct audit_file *f);
 bool audit_shelf_has(const struct audit_shelf *s, const struct audit_file *f);
 /* Finds the files and gaps that make up the wanted records, backwards from the last. */
@@ -64,22 +64,17 @@ uint64_t audit_shelf_bytes_since(const struct audit_shelf *s, uint64_t since_ms)
 
 /* Makes the folder unless it is there, removes what a crash has left, and lists it into an empty
  * shelf, which the caller closes in any case. IO, LIMIT, NOMEM and what errno says. */
-NODISCARD struct status audit_shelf_scan(const char *folder, struct audit_shelf *out,
-                                         struct errmsg *msg);
+struct status audit_shelf_scan(const char *folder, struct audit_shelf *out, struct errmsg *msg);
 /* ring NULL: nothing is sealed. */
-NODISCARD struct status audit_file_write(const char *folder, struct keyring *ring,
-                                         const struct audit_file *f, struct bytes lines,
-                                         struct errmsg *msg);
+struct status audit_file_write(const char *folder, struct keyring *ring, const struct audit_file *f,
+                               struct bytes lines, struct errmsg *msg);
 /* Appends the lines to an empty buffer. NOT_FOUND. CORRUPT: the file is not what its name says, and
  * was renamed to NAME.damaged. */
-NODISCARD struct status audit_file_read(const char *folder, struct keyring *ring,
-                                        const struct audit_file *f, struct buffer *lines,
-                                        struct errmsg *msg);
-NODISCARD struct status audit_file_remove(const char *folder, const struct audit_file *f,
-                                          struct errmsg *msg);
+struct status audit_file_read(const char *folder, struct keyring *ring, const struct audit_file *f,
+                              struct buffer *lines, struct errmsg *msg);
+struct status audit_file_remove(const char *folder, const struct audit_file *f, struct errmsg *msg);
 /* The pure part of audit_file_read: CORRUPT, DENIED without the key, NOMEM. */
-NODISCARD struct status audit_file_open(struct keyring *ring, const struct audit_file *f,
-                                        struct bytes content, struct buffer *lines,
-                                        struct errmsg *msg);
+struct status audit_file_open(struct keyring *ring, const struct audit_file *f,
+                              struct bytes content, struct buffer *lines, struct errmsg *msg);
 
 #endif

@@ -30,6 +30,6 @@ struct backup_chunks {
     uint64_t uploaded_bytes; /* the result: the size of the new objects */
 };
 
-NODISCARD struct status backup_chunks_write(struct backup_chunks *c, struct errmsg *msg);
+struct status backup_chunks_write(struct backup_chunks *c, struct errmsg *msg);
 
 #endif

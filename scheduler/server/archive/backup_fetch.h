@@ -11,9 +11,8 @@ struct fetching;
 
 /* NOT_FOUND without a schedule, or for a name that no backup of this cluster can have; NOMEM,
  * UNAVAILABLE. On failure `done` is not called; otherwise it gets the stream's data. */
-NODISCARD struct status fetching_start(struct server *s, const char *name,
-                                       struct backup_stream *stream, made_fn done,
-                                       struct fetching **out, struct errmsg *msg);
+struct status fetching_start(struct server *s, const char *name, struct backup_stream *stream,
+                             made_fn done, struct fetching **out, struct errmsg *msg);
 /* Makes the fetch end soon; `done` is still called. */
 void fetching_cancel(struct fetching *f);
 

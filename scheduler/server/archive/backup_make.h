@@ -43,9 +43,8 @@ typedef void (*made_fn)(void *data, const struct made *made);
 
 /* Starts a backup. UNAVAILABLE: not possible for a moment; other failures last longer. On failure
  * `done` is not called. */
-NODISCARD struct status making_start(struct server *s, const struct making_order *order,
-                                     made_fn done, void *data, struct making **out,
-                                     struct errmsg *msg);
+struct status making_start(struct server *s, const struct making_order *order, made_fn done,
+                           void *data, struct making **out, struct errmsg *msg);
 /* Makes the backup end soon; `done` is called all the same. */
 void making_cancel(struct making *m);
 /* Ends backups that still read the state, and waits until they stop reading. Call it before the

@@ -14,8 +14,8 @@ typedef void (*backup_probe_fn)(void *data, struct status status, const char *wh
 struct backup_probe;
 
 /* Borrows the target until `done` is called. LIMIT, UNAVAILABLE; `done` is not called then. */
-NODISCARD struct status backup_probe_start(struct server *s, const struct config_backup *target,
-                                           backup_probe_fn done, void *data, struct errmsg *msg);
+struct status backup_probe_start(struct server *s, const struct config_backup *target,
+                                 backup_probe_fn done, void *data, struct errmsg *msg);
 /* Cancels the probes whose deadline has passed; UINT64_MAX cancels all. */
 void backup_probes_tick(struct server *s, uint64_t now_us);
 

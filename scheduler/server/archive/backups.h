@@ -26,7 +26,7 @@ enum {
     BACKUP_PIN_MS = 30 * 1000, /* how long a backup waits for another pin to end */
 };
 
-NODISCARD struct status backups_open(struct server *s, struct errmsg *msg);
+struct status backups_open(struct server *s, struct errmsg *msg);
 /* Ends running backups, then calls `stopped`, perhaps from inside. */
 void backups_stop(struct server *s, void (*stopped)(struct server *s));
 void backups_close(struct server *s); /* after stopped */

@@ -36,7 +36,7 @@ struct backups {
 void backups_ended(struct backups *b);
 
 /* backup_schedule.c */
-NODISCARD struct status schedule_open(struct backups *b, struct errmsg *msg);
+struct status schedule_open(struct backups *b, struct errmsg *msg);
 void schedule_close(struct backups *b);
 void schedule_stop(struct backups *b); /* Cancels the current step. */
 void schedule_tick(struct backups *b, uint64_t now_us);

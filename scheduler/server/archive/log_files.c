@@ -165,7 +165,7 @@ static void change_apply(struct log_files *f, int folder, struct change *c)
     }
     const bool is_gone = unlinkat(folder, name, 0) == 0 || errno == ENOENT;
     if (!is_gone) {
-        (void)file_error(&f->msg, "delete from", f->folder);
+        status_ignore(file_error(&f->msg, "delete from", f->folder));
     }
     c->failed = text.size > 0 || !is_gone;
 }
@@ -178,7 +178,7 @@ static void changes_apply(void *data)
     (void)mkdir(f->folder, 0700);
     AUTO_CLOSE int folder = open(f->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (folder < 0) {
-        (void)file_error(&f->msg, "open", f->folder);
+        status_ignore(file_error(&f->msg, "open", f->folder));
         return;
     }
     for (struct change *c = f->changes; c < f->changes + f->count; c++) {

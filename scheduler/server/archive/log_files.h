@@ -22,7 +22,7 @@ struct server;
 struct stored_log;
 
 /* Makes server.log_store. Call it after seals_open. NOMEM. */
-NODISCARD struct status log_files_open(struct server *s, struct errmsg *msg);
+struct status log_files_open(struct server *s, struct errmsg *msg);
 /* Stores the lines of the log that retention allows. False: the log is malformed. */
 bool log_files_put(struct server *s, const struct stored_log *log);
 void log_files_tick(struct server *s);

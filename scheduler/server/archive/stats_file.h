@@ -17,7 +17,7 @@
 struct server;
 
 /* Call it after seals_open, and before the replica opens. NOMEM. */
-NODISCARD struct status stats_file_open(struct server *s, struct errmsg *msg);
+struct status stats_file_open(struct server *s, struct errmsg *msg);
 void stats_file_tick(struct server *s);
 /* Writes the file a last time. */
 void stats_file_stop(struct server *s, void (*stopped)(struct server *s));

@@ -26,7 +26,7 @@ struct survey_stats {
     uint64_t time_s, found, unknown;
 };
 
-NODISCARD struct status surveys_open(struct server *s, struct errmsg *msg);
+struct status surveys_open(struct server *s, struct errmsg *msg);
 /* Ends what runs on a thread, then calls `stopped`, perhaps from inside. */
 void surveys_stop(struct server *s, void (*stopped)(struct server *s));
 void surveys_close(struct server *s); /* after stopped */

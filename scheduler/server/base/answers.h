@@ -14,7 +14,7 @@
 /* Sizes the fair queues by limits.send_queue and by the memory of the process. */
 void answers_init(struct server *s);
 /* Sends or keeps m, which lies encoded in s->encode. Errors of link_send and message_encode. */
-NODISCARD struct status answers_send(struct server *s, struct session *to, const struct message *m);
+struct status answers_send(struct server *s, struct session *to, const struct message *m);
 /* Drops the waiting answers to a request. */
 void answers_cancel(const struct session *p, uint64_t request);
 /* Whether an answer for the session waits for its turn. */

@@ -21,7 +21,7 @@ struct offload {
 
 /* Starts `work` on a thread of its own. After UNAVAILABLE, `done` is not called. If only the thread
  * cannot be created, `done` is called without `work`: preset the work's result to a failure. */
-NODISCARD struct status offload_start(struct offload *o, uv_loop_t *loop, struct errmsg *msg);
+struct status offload_start(struct offload *o, uv_loop_t *loop, struct errmsg *msg);
 /* Makes the loop call `awake` soon; called from the thread. */
 void offload_wake(struct offload *o);
 

@@ -6,7 +6,7 @@
 
 struct server;
 
-NODISCARD struct status own_faults_open(struct server *s, struct errmsg *msg);
+struct status own_faults_open(struct server *s, struct errmsg *msg);
 /* Ends all faults. Call it before the hub is closed. */
 void own_faults_close(struct server *s);
 

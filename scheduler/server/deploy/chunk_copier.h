@@ -36,7 +36,7 @@ struct chunk_copy {
     struct chunk_copy *prev, *next;
 };
 
-NODISCARD struct status chunk_copier_open(struct server *s, struct errmsg *msg);
+struct status chunk_copier_open(struct server *s, struct errmsg *msg);
 /* Ends all copies, and calls next once no thread runs. */
 void chunk_copier_stop(struct server *s, void (*next)(struct server *s));
 void chunk_copier_close(struct server *s);

@@ -11,7 +11,7 @@
 #include "scheduler/server/base/server_internal.h"
 
 /* Call it after the keys and the chunk store were opened. */
-NODISCARD struct status chunk_encryption_open(struct server *s, struct errmsg *msg);
+struct status chunk_encryption_open(struct server *s, struct errmsg *msg);
 /* Cancels a conversion, and calls next once no thread runs. */
 void chunk_encryption_stop(struct server *s, void (*next)(struct server *s));
 void chunk_encryption_close(struct server *s);

@@ -16,7 +16,7 @@
 
 struct server;
 
-NODISCARD struct status chunk_pull_open(struct server *s, struct errmsg *msg);
+struct status chunk_pull_open(struct server *s, struct errmsg *msg);
 /* Calls next once no thread runs. */
 void chunk_pull_stop(struct server *s, void (*next)(struct server *s));
 void chunk_pull_close(struct server *s);
@@ -38,7 +38,7 @@ void chunk_pull_report(const struct server *s, struct member_report *r);
 /* Whether all other members have answered that they lack the chunk. */
 bool chunk_pull_is_lost(const struct server *s, const struct digest *chunk);
 /* Appends those chunks in sorted order. NOMEM. */
-NODISCARD struct status chunk_pull_lost(const struct server *s, struct digests *out);
+struct status chunk_pull_lost(const struct server *s, struct digests *out);
 /* The names of the revisions and images with lost chunks. Borrowed until the loop's next turn. */
 const char *chunk_pull_lost_owners(const struct server *s);
 /* The sorted IDs of the revisions with lost code. The list changes with each scan. */

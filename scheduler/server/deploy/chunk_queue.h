@@ -17,15 +17,15 @@ enum {
     CHUNK_QUEUE_RETRY_BYTES = 64 << 20,
 };
 
-NODISCARD struct status chunk_queue_open(struct server *s, struct errmsg *msg);
+struct status chunk_queue_open(struct server *s, struct errmsg *msg);
 /* Drops what waits, and calls next once no thread runs. */
 void chunk_queue_stop(struct server *s, void (*next)(struct server *s));
 void chunk_queue_close(struct server *s);
 void chunk_queue_tick(struct server *s);
 
 /* Whether the queue takes a chunk of that size now. LIMIT (too long), UNAVAILABLE. */
-NODISCARD struct status chunk_queue_admit(const struct server *s, size_t size, bool retries,
-                                          struct errmsg *msg);
+struct status chunk_queue_admit(const struct server *s, size_t size, bool retries,
+                                struct errmsg *msg);
 /* Copies the chunk, and replies once it is on disk. request 0: a failure is only logged. For
  * `essential`, see struct chunk_write. */
 void chunk_queue_put(struct server *s, uint64_t peer, uint64_t request, const struct digest *digest,

@@ -32,14 +32,14 @@ struct chunk_scan {
 };
 
 /* Copies the revisions and images that were added after that index; 0: all. NOMEM. */
-NODISCARD struct status chunk_scan_open(struct chunk_scan *scan, const struct catalog *c,
-                                        uint64_t after_index);
+struct status chunk_scan_open(struct chunk_scan *scan, const struct catalog *c,
+                              uint64_t after_index);
 /* Copies the owners of another scan. NOMEM. */
-NODISCARD struct status chunk_scan_extend(struct chunk_scan *scan, const struct chunk_scan *other);
+struct status chunk_scan_extend(struct chunk_scan *scan, const struct chunk_scan *other);
 /* lost is sorted, and has the chunks that no scheduler has. CANCELED, NOMEM, and the errors of
  * reading a chunk list. */
-NODISCARD struct status chunk_scan_run(struct chunk_scan *scan, const struct chunk_store *store,
-                                       const struct digests *lost, struct errmsg *msg);
+struct status chunk_scan_run(struct chunk_scan *scan, const struct chunk_store *store,
+                             const struct digests *lost, struct errmsg *msg);
 void chunk_scan_close(struct chunk_scan *scan);
 
 #endif

@@ -30,7 +30,7 @@ struct chunk_sweep {
 struct chunk_sweep *chunk_sweep_new(struct chunk_store *chunks, uint64_t before_ms);
 void chunk_sweep_free(struct chunk_sweep *w); /* NULL is fine */
 /* Call it before each run; then extend `scan` and fill `lost`. NOMEM. */
-NODISCARD struct status chunk_sweep_copy(struct chunk_sweep *w, const struct catalog *c);
+struct status chunk_sweep_copy(struct chunk_sweep *w, const struct catalog *c);
 /* Sets status and lost_image. It removes nothing while a chunk list is missing but not lost. */
 void chunk_sweep_run(struct chunk_sweep *w);
 bool chunk_sweep_is_finished(const struct chunk_sweep *w, const struct catalog *c);

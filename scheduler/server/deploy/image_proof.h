@@ -16,7 +16,7 @@
 struct image_proof;
 
 /* Reads nothing. The spec must outlive the proof. NOMEM. */
-NODISCARD struct status image_proof_new(const struct image_spec *spec, struct image_proof **out);
+struct status image_proof_new(const struct image_spec *spec, struct image_proof **out);
 /* Before the first step: an earlier proof has shown that these lists give that file. */
 void image_proof_hash_none(struct image_proof *p);
 /* The proof renews the image's chunks. Before the first step: it adds the sizes of those that were
@@ -28,8 +28,8 @@ bool image_proof_is_complete(const struct image_proof *p);
 /* Goes on for some tens of milliseconds. The first step only reads the lists. INVALID: the lists do
  * not fit the size, or the chunks are another file. NOT_FOUND or CORRUPT: see image_proof_chunk.
  * IO, NOMEM. */
-NODISCARD struct status image_proof_step(struct image_proof *p, struct chunk_store *chunks,
-                                         struct errmsg *msg);
+struct status image_proof_step(struct image_proof *p, struct chunk_store *chunks,
+                               struct errmsg *msg);
 /* After the first step: the list chunks, and the chunks that the image is stored in. Empty from the
  * second call on. */
 struct digests image_proof_take_digests(struct image_proof *p);

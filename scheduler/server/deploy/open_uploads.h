@@ -25,13 +25,12 @@ enum {
 
 /* Opens, reserves for or ends the query's upload. LIMIT names what is full. UNAVAILABLE: a
  * collection may free enough, and the client asks again. NOT_LEADER, NOMEM. */
-NODISCARD struct status open_uploads_query(struct server *s, const struct session *from,
-                                           const struct chunk_query *query, struct errmsg *msg);
+struct status open_uploads_query(struct server *s, const struct session *from,
+                                 const struct chunk_query *query, struct errmsg *msg);
 /* Admits a chunk, with the same errors. *stores: false when the store has the chunk, and the user
  * must not renew it. */
-NODISCARD struct status open_uploads_put(struct server *s, const struct session *from,
-                                         const struct chunk_put *put, bool *stores,
-                                         struct errmsg *msg);
+struct status open_uploads_put(struct server *s, const struct session *from,
+                               const struct chunk_put *put, bool *stores, struct errmsg *msg);
 /* Gives the ticket for the rest of the upload's reservation. False: there is none. */
 bool open_uploads_ticket(struct server *s, const struct session *from, uint64_t id,
                          struct digest *out);

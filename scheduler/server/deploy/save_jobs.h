@@ -26,7 +26,7 @@ struct save_commit {
     const char *by;
     struct image_put put;
 };
-NODISCARD struct status deploys_begin_save(struct server *s, struct session *agent,
-                                           const struct save_commit *commit, struct errmsg *msg);
+struct status deploys_begin_save(struct server *s, struct session *agent,
+                                 const struct save_commit *commit, struct errmsg *msg);
 
 #endif

@@ -11,8 +11,8 @@
 
 /* Serves the LANE_PUT that was just read, and the puts that have arrived behind it. After a failure
  * the lane must end; that includes a request without a ticket, once it is answered. */
-NODISCARD struct status upload_lanes_serve(struct upload_tickets *tickets,
-                                           struct chunk_store *store, struct lane *l,
-                                           const struct lane_request *request, struct bytes chunk);
+struct status upload_lanes_serve(struct upload_tickets *tickets, struct chunk_store *store,
+                                 struct lane *l, const struct lane_request *request,
+                                 struct bytes chunk);
 
 #endif

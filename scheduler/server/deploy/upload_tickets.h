@@ -21,7 +21,7 @@ struct upload_ticket;
 struct upload_tickets;
 
 /* NOMEM. */
-NODISCARD struct status upload_tickets_open(struct upload_tickets **out, struct errmsg *msg);
+struct status upload_tickets_open(struct upload_tickets **out, struct errmsg *msg);
 /* All tickets must be revoked. NULL is fine. */
 void upload_tickets_close(struct upload_tickets *all);
 
@@ -45,14 +45,13 @@ struct upload_batch {
 
 /* Waits until the ticket's namespace may have another batch. DENIED: the peer has no such
  * ticket. */
-NODISCARD struct status upload_batch_begin(struct upload_tickets *all, struct upload_batch *batch,
-                                           const struct identity *peer, const struct digest *number,
-                                           struct errmsg *msg);
+struct status upload_batch_begin(struct upload_tickets *all, struct upload_batch *batch,
+                                 const struct identity *peer, const struct digest *number,
+                                 struct errmsg *msg);
 /* DENIED as above. LIMIT: the ticket has fewer bytes left. */
-NODISCARD struct status upload_tickets_charge(struct upload_tickets *all,
-                                              const struct identity *peer,
-                                              const struct digest *number, uint64_t bytes,
-                                              struct errmsg *msg);
+struct status upload_tickets_charge(struct upload_tickets *all, const struct identity *peer,
+                                    const struct digest *number, uint64_t bytes,
+                                    struct errmsg *msg);
 void upload_batch_end(struct upload_tickets *all, struct upload_batch *batch,
                       const struct digest *stored, size_t count);
 

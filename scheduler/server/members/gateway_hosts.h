@@ -17,8 +17,7 @@ struct gateway_claim {
 };
 
 /* Lists the hosts, the best for URLs first. DENIED for a domain that the cluster lacks. */
-NODISCARD struct status gateway_hosts_list(const struct catalog *c,
-                                           const struct gateway_claim *claim, struct host_list *out,
-                                           struct errmsg *msg);
+struct status gateway_hosts_list(const struct catalog *c, const struct gateway_claim *claim,
+                                 struct host_list *out, struct errmsg *msg);
 
 #endif

@@ -12,17 +12,16 @@ struct server;
 struct session;
 
 /* Read and write the record in a replica's folder. A missing file reads as zeros. CORRUPT, IO. */
-NODISCARD struct status origins_read(const char *folder, struct log_origin_record *out,
-                                     struct errmsg *msg);
-NODISCARD struct status origins_write(const char *folder, const struct log_origin_record *record,
-                                      struct errmsg *msg);
+struct status origins_read(const char *folder, struct log_origin_record *out, struct errmsg *msg);
+struct status origins_write(const char *folder, const struct log_origin_record *record,
+                            struct errmsg *msg);
 /* Removes the record of a log that is gone. Call it before a bootstrap. IO. */
-NODISCARD struct status origins_forget(const char *folder, struct errmsg *msg);
+struct status origins_forget(const char *folder, struct errmsg *msg);
 
 /* Call it right after the replica is opened, with the record that origins_read gave before. Errors
  * of origins_write. */
-NODISCARD struct status origins_open(struct server *s, const struct log_origin_record *record,
-                                     struct errmsg *msg);
+struct status origins_open(struct server *s, const struct log_origin_record *record,
+                           struct errmsg *msg);
 /* Takes the ID of a scheduler's hello. False: the session is of another cluster from now on. */
 bool origins_hello(struct server *s, struct session *p, const struct hello *hello);
 /* Call it when the role changes, before the core is told, and when the cluster version rises. */

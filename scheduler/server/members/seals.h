@@ -40,20 +40,20 @@ struct keyring *seals_keyring(struct server *s);
 
 /* Opens the module, before the replica. NOT_FOUND, DENIED (no cluster key, or another one than the
  * state's), CORRUPT, and errors of cluster_key_open. */
-NODISCARD struct status seals_open(struct server *s, struct errmsg *msg);
+struct status seals_open(struct server *s, struct errmsg *msg);
 /* Closes the module. Call it after the core was freed. */
 void seals_close(struct server *s);
 
 /* Proposes an encoded command, sealed where the cluster has a key. reserved: by
  * replica_propose_reserved. */
-NODISCARD struct status seals_propose(struct server *s, uint64_t ticket, enum command_type type,
-                                      struct bytes command, bool reserved);
+struct status seals_propose(struct server *s, uint64_t ticket, enum command_type type,
+                            struct bytes command, bool reserved);
 /* The first data key is not there yet: what is proposed now is held until then. */
 bool seals_wait(const struct server *s, enum command_type type);
 /* Opens a committed entry and returns its command, borrowed until the next call. CORRUPT,
  * NOT_FOUND. */
-NODISCARD struct status seals_open_entry(struct server *s, struct bytes entry, struct bytes *out,
-                                         struct errmsg *msg);
+struct status seals_open_entry(struct server *s, struct bytes entry, struct bytes *out,
+                               struct errmsg *msg);
 /* Opens entries on another thread than the loop's. The owner gives it the keyring and a sealer, and
  * wipes the key. */
 struct seals_reader {
@@ -63,8 +63,7 @@ struct seals_reader {
     struct seal_key key;
 };
 /* Appends the command. sealed: what follows SEALED_ENTRY. CORRUPT, NOT_FOUND, NOMEM. */
-NODISCARD struct status seals_reader_open(struct seals_reader *r, struct bytes sealed,
-                                          struct buffer *out);
+struct status seals_reader_open(struct seals_reader *r, struct bytes sealed, struct buffer *out);
 /* Called after each command was applied. */
 void seals_applied(struct server *s, const struct command *cmd, struct status outcome);
 /* seals_role is called after each change of role, seals_tick now and then. The leader makes the
@@ -74,19 +73,19 @@ void seals_tick(struct server *s);
 
 /* Writes the wrapped data keys for a scheduler that joins, as its DATA/keys; nothing without data
  * keys. NOMEM. */
-NODISCARD struct status seals_keys(const struct server *s, struct buffer *out);
+struct status seals_keys(const struct server *s, struct buffer *out);
 
 /* Learns the keys that another scheduler wrote with seals_keys, and keeps them in DATA/keys: the
  * log can then be opened, whatever wrapped them before. As seals_open; UNSUPPORTED without a
  * cluster key. */
-NODISCARD struct status seals_take_keys(struct server *s, struct bytes keys, struct errmsg *msg);
+struct status seals_take_keys(struct server *s, struct bytes keys, struct errmsg *msg);
 
 /* The snapshot functions of struct replica_events. */
 void *seals_pin(struct server *s);
-NODISCARD struct status seals_encode(struct server *s, const void *pin, struct parts *out);
+struct status seals_encode(struct server *s, const void *pin, struct parts *out);
 void seals_unpin(struct server *s, void *pin);
 /* Replaces the core's state by a stored snapshot. */
-NODISCARD struct status seals_restore(struct server *s, struct bytes stored, struct errmsg *msg);
+struct status seals_restore(struct server *s, struct bytes stored, struct errmsg *msg);
 
 /* seals_agents.c: sends an agent the secrets that seal its memory snapshots; nothing while there is
  * no data key. Call it after each registration, before the agent is given any work. */

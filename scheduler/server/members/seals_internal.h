@@ -37,7 +37,7 @@ struct seals {
 
 /* Proposes a new data key. done may be NULL. CONFLICT (one is in flight), LIMIT (keys_room), and
  * errors of wrapping; `done` is not called then. */
-NODISCARD struct status seals_put_key(struct server *s, const char *by, bool reencrypts,
-                                      core_done done, void *data, struct errmsg *msg);
+struct status seals_put_key(struct server *s, const char *by, bool reencrypts, core_done done,
+                            void *data, struct errmsg *msg);
 
 #endif

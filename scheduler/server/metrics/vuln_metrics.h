@@ -6,7 +6,6 @@
 
 #include "scheduler/core/core.h"
 
-NODISCARD struct status vuln_metrics_print(const struct core *c, uint64_t now_ms,
-                                           struct buffer *out);
+struct status vuln_metrics_print(const struct core *c, uint64_t now_ms, struct buffer *out);
 
 #endif

@@ -314,7 +314,7 @@ struct job *jobs_find(const struct job_table *t, struct id128 id);
 struct status jobs_unknown(struct id128 id, struct errmsg *msg);
 /* Takes the secret that inputs are compared under, unless there is one: the first counts. Empty is
  * none; CORRUPT. */
-NODISCARD struct status jobs_secret_take(struct job_table *t, struct bytes secret);
+struct status jobs_secret_take(struct job_table *t, struct bytes secret);
 /* Finds the job that was made with the same key; NULL when there is none, or no key. */
 struct job *jobs_spawned_before(const struct job_table *t, const struct command_spawn *s);
 /* Whether the turn is f's, or was. */
@@ -348,11 +348,11 @@ uint64_t jobs_file_bytes(uint64_t payload_bytes);
 /* Returns by how much file_bytes falls when the job drops its input. */
 uint64_t jobs_input_file_bytes(const struct job_table *t, const struct job *j);
 /* LIMIT when the function's limits.queue is reached. jobs_spawn checks it too. */
-NODISCARD struct status jobs_queue_check(const struct job_table *t, const char *function,
-                                         const struct function_spec *spec, struct errmsg *msg);
+struct status jobs_queue_check(const struct job_table *t, const char *function,
+                               const struct function_spec *spec, struct errmsg *msg);
 /* The same for sandbox.max. */
-NODISCARD struct status jobs_holds_check(const struct job_table *t, const char *function,
-                                         const struct function_spec *spec, struct errmsg *msg);
+struct status jobs_holds_check(const struct job_table *t, const char *function,
+                               const struct function_spec *spec, struct errmsg *msg);
 
 /* ---- How long they stay ---- */
 /* The times that follow from the setting retention.payloads. */
@@ -404,16 +404,16 @@ bool jobs_tenant_take(struct job_tenant *n, const struct job_function *f, uint64
 /* ---- Snapshots ---- */
 struct job_pin *jobs_pin(struct job_table *t);
 /* Any thread: appends one frame (u32 size | bytes) a job. */
-NODISCARD struct status jobs_pin_encode(const struct job_pin *p, struct parts *out);
+struct status jobs_pin_encode(const struct job_pin *p, struct parts *out);
 /* The same without the markers, of which there are jobs_pin_markers. */
-NODISCARD struct status jobs_pin_encode_work(const struct job_pin *p, struct parts *out);
+struct status jobs_pin_encode_work(const struct job_pin *p, struct parts *out);
 uint32_t jobs_pin_markers(const struct job_pin *p);
 void jobs_unpin(struct job_table *t, struct job_pin *p);
 /* Frees up to max frames that no pin reads. */
 void jobs_collect(struct job_table *t, size_t max);
 /* Adds a job from its frame. CORRUPT. */
-NODISCARD struct status jobs_load(struct job_table *t, struct bytes frame, uint64_t now_ms,
-                                  struct errmsg *msg);
+struct status jobs_load(struct job_table *t, struct bytes frame, uint64_t now_ms,
+                        struct errmsg *msg);
 /* Sorts the table and the lanes by their spawns, after jobs were loaded in another order. */
 void jobs_order(struct job_table *t);
 /* Compares two jobs by that order. */

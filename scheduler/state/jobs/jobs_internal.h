@@ -40,8 +40,8 @@ void jobs_parts_ref(struct job_table *t, struct job_namespace *n, struct bytes l
 void jobs_parts_unref(struct job_table *t, struct job_namespace *n, struct bytes list);
 
 /* jobs_labels.c. CONFLICT if an open hold has the name that the spawn asks for. */
-NODISCARD struct status jobs_name_check(const struct job_table *t, const struct command_spawn *s,
-                                        struct errmsg *msg);
+struct status jobs_name_check(const struct job_table *t, const struct command_spawn *s,
+                              struct errmsg *msg);
 
 /* jobs_uploads.c */
 struct job_upload;

@@ -29,7 +29,7 @@ struct job_upload;
 struct status jobs_part(struct job_table *t, uint64_t time_ms, const struct command_part *p,
                         const struct function_spec *spec, struct errmsg *msg);
 /* INVALID unless the key is that of an input, with a valid name, or that of an output. */
-NODISCARD struct status upload_key_check(const struct upload_key *key, struct errmsg *msg);
+struct status upload_key_check(const struct upload_key *key, struct errmsg *msg);
 
 /* NULL: there is none, or the key is invalid. */
 struct job_upload *jobs_upload_find(const struct job_table *t, const struct upload_key *key);
@@ -41,11 +41,9 @@ uint64_t jobs_uploads_next_end(const struct job_table *t);
 void jobs_uploads_forget_function(struct job_table *t, const char *function);
 
 /* out->uploads borrows from the table and the arena. NOMEM. */
-NODISCARD struct status jobs_uploads_export(const struct job_table *t, struct arena *a,
-                                            struct state *out);
+struct status jobs_uploads_export(const struct job_table *t, struct arena *a, struct state *out);
 /* Before the jobs are loaded. CORRUPT. */
-NODISCARD struct status jobs_uploads_import(struct job_table *t, const struct state *s,
-                                            struct errmsg *msg);
+struct status jobs_uploads_import(struct job_table *t, const struct state *s, struct errmsg *msg);
 /* Continues the state's digest. */
 uint64_t jobs_uploads_digest(const struct job_table *t, uint64_t h);
 

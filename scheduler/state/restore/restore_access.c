@@ -507,11 +507,12 @@ static void warning_write(const struct merge *m, struct errmsg *msg)
                                       "now the only valid certificate of your user name"
                                     : "";
     if (count == 0) {
-        (void)status_fail(msg, STATUS_OK, "%s", other);
+        status_ignore(status_fail(msg, STATUS_OK, "%s", other));
     } else {
-        (void)status_fail(msg, STATUS_OK,
-                          "the restore ended %u of this cluster's own bindings and API tokens%s%s",
-                          count, other[0] != '\0' ? "; " : "", other);
+        status_ignore(
+            status_fail(msg, STATUS_OK,
+                        "the restore ended %u of this cluster's own bindings and API tokens%s%s",
+                        count, other[0] != '\0' ? "; " : "", other));
     }
     warning_add(msg, "suspended", m->namesakes,
                 "users and their API tokens, because the backup has the same names: see skep user "

@@ -60,6 +60,6 @@ static inline void *joined(struct merge *m, size_t size, const void *first, size
 void restore_access_edit(struct merge *m);
 /* Applies each side's revocations to the other side's rights in m->next, and writes the warning
  * for the actor. CONFLICT, LIMIT. */
-NODISCARD struct status restore_access_add(struct merge *m, struct errmsg *msg);
+struct status restore_access_add(struct merge *m, struct errmsg *msg);
 
 #endif

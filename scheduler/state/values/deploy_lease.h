@@ -12,16 +12,14 @@
 #include "common/status.h"
 
 /* Joins the lease's name with the namespace of a function or secret. INVALID. */
-NODISCARD struct status deploy_lease_qualify(const char *object, const char *lease,
-                                             struct name *out, struct errmsg *msg);
+struct status deploy_lease_qualify(const char *object, const char *lease, struct name *out,
+                                   struct errmsg *msg);
 /* Whether the object may get that lease; NULL or empty is none. `has` is its present lease, and
  * NULL for a new object. INVALID, CONFLICT. */
-NODISCARD struct status deploy_lease_check(const char *kind, const char *object,
-                                           const struct name *has, const char *lease,
-                                           struct errmsg *msg);
+struct status deploy_lease_check(const char *kind, const char *object, const struct name *has,
+                                 const char *lease, struct errmsg *msg);
 /* CONFLICT if a deletion names a lease that the object no longer has. */
-NODISCARD struct status deploy_lease_match(const struct name *has, const char *lease,
-                                           struct errmsg *msg);
+struct status deploy_lease_match(const struct name *has, const char *lease, struct errmsg *msg);
 /* Copies a lease that deploy_lease_check has accepted. */
 struct name deploy_lease_of(const char *lease);
 

@@ -10,8 +10,8 @@ enum { SPEC_CHUNKS_MAX = 1024 };
 
 /* Validates the settings (manifest_check) and the package, since schedulers trust no client.
  * INVALID or UNSUPPORTED; the message starts with the key. */
-NODISCARD struct status function_spec_check(const struct function_spec *spec, enum manifest_age age,
-                                            struct errmsg *msg);
+struct status function_spec_check(const struct function_spec *spec, enum manifest_age age,
+                                  struct errmsg *msg);
 
 /* How many bytes its texts and lists have: the same on every replica. */
 uint64_t function_spec_bytes(const struct function_spec *spec);

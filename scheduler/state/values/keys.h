@@ -41,8 +41,8 @@ struct key_table {
 
 /* Whether a new key finds room at that time, in a cluster of that version. LIMIT: no, with what to
  * do. */
-NODISCARD struct status keys_room(const struct key_table *t, uint32_t cluster_version,
-                                  uint64_t time_ms, struct errmsg *msg);
+struct status keys_room(const struct key_table *t, uint32_t cluster_version, uint64_t time_ms,
+                        struct errmsg *msg);
 /* Adds a key, or wraps a known one again (rewrap). INVALID, LIMIT (keys_room), CONFLICT (not the
  * next id: another rotation came first), NOT_FOUND (rewrap). */
 struct status keys_put(struct key_table *t, uint32_t cluster_version, uint64_t index,
@@ -57,8 +57,8 @@ void keys_close(struct key_table *t);
 /* Returns the key as exported states have it, borrowed from k. */
 struct state_key keys_row(const struct data_key *k);
 /* Into s->keys, borrowed from the table, in the arena. NOMEM. */
-NODISCARD struct status keys_export(const struct key_table *t, struct arena *a, struct state *s);
+struct status keys_export(const struct key_table *t, struct arena *a, struct state *s);
 /* Takes the keys from an exported state. CORRUPT. */
-NODISCARD struct status keys_import(struct key_table *t, const struct state *s, struct errmsg *msg);
+struct status keys_import(struct key_table *t, const struct state *s, struct errmsg *msg);
 
 #endif

@@ -21,8 +21,8 @@ struct lease_term {
 
 void lease_term_close(struct lease_term *t);
 /* INVALID if `kept` is no list of at most LEASES_KEPT_MAX entries. */
-NODISCARD struct status lease_term_set(struct lease_term *t, uint64_t term, struct bytes kept,
-                                       struct errmsg *msg);
+struct status lease_term_set(struct lease_term *t, uint64_t term, struct bytes kept,
+                             struct errmsg *msg);
 void lease_kept_encode(struct id128 invocation, uint64_t attempt_term,
                        uint8_t out[LEASE_KEPT_BYTES]);
 /* False if a later leader may have retried the attempt. */

@@ -24,6 +24,6 @@ bool node_selectors_have(const char *list, const char *selector);
 bool node_selectors_subtract(const char *list, const char *others,
                              char out[NODE_SELECTORS_BYTES_MAX + 1]);
 /* INVALID or LIMIT, with a message. */
-NODISCARD struct status node_selectors_check(const char *list, struct errmsg *msg);
+struct status node_selectors_check(const char *list, struct errmsg *msg);
 
 #endif

@@ -44,8 +44,8 @@ const char *sso_option_get(const struct sso_options *o, enum sso_option option);
 /* Returns a duration option in milliseconds; 0 if it has no value. */
 uint64_t sso_option_ms(const struct sso_options *o, enum sso_option option);
 /* Checks and stores a copy; an empty value restores the default. INVALID, LIMIT. */
-NODISCARD struct status sso_options_put(struct sso_options *o, const char *key, const char *value,
-                                        struct errmsg *msg);
+struct status sso_options_put(struct sso_options *o, const char *key, const char *value,
+                              struct errmsg *msg);
 /* Returns whether a login under the options a also satisfies the options b. */
 bool sso_options_same_policy(const struct sso_options *a, const struct sso_options *b);
 struct sso_options sso_options_copy(const struct sso_options *from);

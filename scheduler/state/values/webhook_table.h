@@ -55,28 +55,27 @@ struct webhook_table {
 
 const char *webhook_name(enum webhook_kind kind);
 /* INVALID; the message does not repeat the name, which may be a URL in the wrong place. */
-NODISCARD struct status webhook_parse(const char *name, enum webhook_kind *out, struct errmsg *msg);
+struct status webhook_parse(const char *name, enum webhook_kind *out, struct errmsg *msg);
 /* INVALID, LIMIT; the message repeats neither text. ca may be empty. */
-NODISCARD struct status webhook_check(const char *url, const char *ca, struct errmsg *msg);
+struct status webhook_check(const char *url, const char *ca, struct errmsg *msg);
 /* Writes a digest of both texts, by which a client can ask whether they are stored. NOMEM. */
-NODISCARD struct status webhook_fingerprint(const char *url, const char *ca,
-                                            char out[DIGEST_STRING_BYTES]);
+struct status webhook_fingerprint(const char *url, const char *ca, char out[DIGEST_STRING_BYTES]);
 
 /* Wipes the URLs. */
 void webhook_table_close(struct webhook_table *t);
 /* Applies command_webhook. INVALID, LIMIT; NOT_FOUND for the removal of a URL that is not set. */
-NODISCARD struct status webhook_table_set(struct webhook_table *t, const struct command *cmd,
-                                          uint64_t index, uint64_t time_ms, struct errmsg *msg);
+struct status webhook_table_set(struct webhook_table *t, const struct command *cmd, uint64_t index,
+                                uint64_t time_ms, struct errmsg *msg);
 /* Applies command_alerts_posted. */
 void webhook_table_record(struct webhook_table *t, const struct command_alerts_posted *posted);
 /* Ends the pauses that wait for the release of held work. */
 void webhook_table_release(struct webhook_table *t);
 
 /* As catalog_export and catalog_import. */
-NODISCARD struct status webhook_table_export(const struct webhook_table *t, struct arena *a,
-                                             struct state *out);
-NODISCARD struct status webhook_table_import(struct webhook_table *t, const struct state *s,
-                                             struct errmsg *msg);
+struct status webhook_table_export(const struct webhook_table *t, struct arena *a,
+                                   struct state *out);
+struct status webhook_table_import(struct webhook_table *t, const struct state *s,
+                                   struct errmsg *msg);
 /* Continues catalog_digest. */
 uint64_t webhook_table_digest(const struct webhook_table *t, uint64_t h);
 

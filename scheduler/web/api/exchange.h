@@ -68,14 +68,13 @@ void exchange_in_turn(struct exchange *x, void (*send)(struct exchange *x));
 /* A stop begins. */
 void exchanges_hurry(struct front *f);
 /* Reads the body as a JSON object, into the arena. */
-NODISCARD struct status exchange_body(struct exchange *x, const struct json_in **out,
-                                      struct errmsg *msg);
+struct status exchange_body(struct exchange *x, const struct json_in **out, struct errmsg *msg);
 /* INVALID for a member of an object that nobody expects, or not twice. */
 struct status exchange_member_refuse(const struct json_in *member, const char *known,
                                      struct errmsg *msg);
 /* A member that is a parameter. */
-NODISCARD struct status exchange_member_put(struct params *p, enum param which,
-                                            const struct json_in *member, struct errmsg *msg);
+struct status exchange_member_put(struct params *p, enum param which, const struct json_in *member,
+                                  struct errmsg *msg);
 
 /* Adds the gateways' addresses to the response that follows at once. The leader must have accepted
  * the token. exchange_respond calls it for a success. */

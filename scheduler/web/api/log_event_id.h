@@ -28,7 +28,6 @@ struct log_event_id {
 void log_event_id_advance(struct log_event_id *id, struct log_position end, uint64_t time_ms);
 void log_event_id_format(const struct log_event_id *id, char out[LOG_EVENT_ID_BYTES]);
 /* INVALID. */
-NODISCARD struct status log_event_id_parse(const char *text, struct log_event_id *out,
-                                           struct errmsg *msg);
+struct status log_event_id_parse(const char *text, struct log_event_id *out, struct errmsg *msg);
 
 #endif

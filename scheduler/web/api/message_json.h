@@ -12,16 +12,15 @@
 #define MESSAGE_JSON_BASE64 "_base64"
 
 /* *out borrows from the object and the arena. INVALID names the field; NOMEM. */
-NODISCARD struct status message_json_read(const struct json_in *object, enum message_type type,
-                                          struct arena *a, struct message *out, struct errmsg *msg);
+struct status message_json_read(const struct json_in *object, enum message_type type,
+                                struct arena *a, struct message *out, struct errmsg *msg);
 /* The same for a query, from the query string of a URL. */
-NODISCARD struct status message_json_read_query(const char *text, const char *what, struct arena *a,
-                                                struct message *out, struct errmsg *msg);
+struct status message_json_read_query(const char *text, const char *what, struct arena *a,
+                                      struct message *out, struct errmsg *msg);
 /* The same for an action, from {"name": ..., "args": {...}}. arguments: as request_arguments
  * returns them. */
-NODISCARD struct status message_json_read_action(const struct json_in *object,
-                                                 const char *arguments, struct arena *a,
-                                                 struct admin *out, struct errmsg *msg);
+struct status message_json_read_action(const struct json_in *object, const char *arguments,
+                                       struct arena *a, struct admin *out, struct errmsg *msg);
 
 /* Writes an object, without the fields of message_json_omits. */
 void message_json_write(struct json_out *o, const struct message *m);

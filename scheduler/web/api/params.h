@@ -110,17 +110,17 @@ struct params {
 };
 
 /* Each checks a value and keeps it; a text is borrowed. INVALID names the parameter. */
-NODISCARD struct status params_number_put(struct params *p, enum param which, uint64_t value,
-                                          struct errmsg *msg);
-NODISCARD struct status params_text_put(struct params *p, enum param which, const char *text,
-                                        size_t size, struct errmsg *msg);
+struct status params_number_put(struct params *p, enum param which, uint64_t value,
+                                struct errmsg *msg);
+struct status params_text_put(struct params *p, enum param which, const char *text, size_t size,
+                              struct errmsg *msg);
 /* The one of that name among those whose bits are set; PARAMS_COUNT: none. */
 enum param param_find(param_set allowed, const char *name);
 
 /* Reads the query of an address; texts lie in the arena. INVALID for a parameter that is not
  * allowed, is given twice or is out of bounds; NOMEM. */
-NODISCARD struct status params_read(struct params *p, param_set allowed, const char *query,
-                                    struct arena *a, struct errmsg *msg);
+struct status params_read(struct params *p, param_set allowed, const char *query, struct arena *a,
+                          struct errmsg *msg);
 /* "" and `otherwise` for what is not given. */
 const char *params_text(const struct params *p, enum param which);
 uint64_t params_number(const struct params *p, enum param which, uint64_t otherwise);

@@ -21,10 +21,10 @@ const struct request_row *request_rows(enum request_kind kind);
 /* "query", as in a path's variable. */
 const char *request_kind_name(enum request_kind kind);
 /* NOT_FOUND, with a similar name if there is one. */
-NODISCARD struct status request_find(enum request_kind kind, const char *name,
-                                     const struct request_row **out, struct errmsg *msg);
+struct status request_find(enum request_kind kind, const char *name, const struct request_row **out,
+                           struct errmsg *msg);
 /* DENIED, with the reason, for what no token can send, whatever its role. */
-NODISCARD struct status request_check_token(const struct request_row *row, struct errmsg *msg);
+struct status request_check_token(const struct request_row *row, struct errmsg *msg);
 
 /* The arguments of an action, with blanks between. NAME=WORD is a flag that the word sets, and "*"
  * stands for any name. NULL: they are not listed. */

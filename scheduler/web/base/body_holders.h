@@ -12,7 +12,7 @@
 uint64_t body_holder_of_token(const char *token);
 /* named: the namespace in the URL, or "". It counts only for a token of the whole cluster.
  * UNAVAILABLE: the namespace is beyond its share, and the request must be refused. */
-NODISCARD struct status body_charge(struct http_request *r, const struct records *whoami,
-                                    const char *named, struct errmsg *msg);
+struct status body_charge(struct http_request *r, const struct records *whoami, const char *named,
+                          struct errmsg *msg);
 
 #endif

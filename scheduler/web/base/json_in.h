@@ -31,14 +31,14 @@ struct json_in {
 };
 
 /* INVALID, also beyond a limit, with what is wrong at which byte; NOMEM. */
-NODISCARD struct status json_in_parse(struct bytes text, struct arena *a,
-                                      const struct json_in **out, struct errmsg *msg);
+struct status json_in_parse(struct bytes text, struct arena *a, const struct json_in **out,
+                            struct errmsg *msg);
 bool json_in_is(const struct json_in *member, const char *key);
 /* Is the whole text a number of the kind JSON_IN_WHOLE? */
 bool json_in_whole(struct bytes text, uint64_t *out);
 /* What a string holds as base64, in the arena: either alphabet of RFC 4648, with or without padding
  * and line breaks. INVALID, NOMEM. */
-NODISCARD struct status json_in_base64(const struct json_in *string, struct arena *a,
-                                       struct bytes *out, struct errmsg *msg);
+struct status json_in_base64(const struct json_in *string, struct arena *a, struct bytes *out,
+                             struct errmsg *msg);
 
 #endif

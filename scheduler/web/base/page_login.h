@@ -47,11 +47,11 @@ bool page_credential_find(const struct http_request *r, const char *host,
                           char out[PAGE_CREDENTIAL_BYTES]);
 
 /* Sends the browser to the dashboard at that URL. IO. */
-NODISCARD struct status page_login_begin(const struct http_request *r, const char *host,
-                                         const char *dashboard, struct page_redirect *out,
-                                         struct errmsg *msg);
+struct status page_login_begin(const struct http_request *r, const char *host,
+                               const char *dashboard, struct page_redirect *out,
+                               struct errmsg *msg);
 /* Answers a request for PAGE_LOGIN_PATH. INVALID. */
-NODISCARD struct status page_login_finish(const struct http_request *r, struct page_redirect *out,
-                                          struct errmsg *msg);
+struct status page_login_finish(const struct http_request *r, struct page_redirect *out,
+                                struct errmsg *msg);
 
 #endif

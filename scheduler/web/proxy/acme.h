@@ -17,8 +17,8 @@ struct acme {
 };
 
 /* Does nothing without acme.webroot. Errors of http_server_listen; stop it then too. */
-NODISCARD struct status acme_start(struct acme *a, uv_loop_t *loop, const struct web_config *c,
-                                   unsigned https_port, struct errmsg *msg);
+struct status acme_start(struct acme *a, uv_loop_t *loop, const struct web_config *c,
+                         unsigned https_port, struct errmsg *msg);
 /* a must stay until the loop has ended. */
 void acme_stop(struct acme *a);
 

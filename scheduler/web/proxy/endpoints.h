@@ -48,9 +48,9 @@ struct endpoints {
 
 /* Opens the listeners of functions.listen and acme.listen, and begins to follow the leader. port:
  * of http.listen. Close it after a failure too. */
-NODISCARD struct status endpoints_start(struct endpoints *e, uint16_t port, struct errmsg *msg);
+struct status endpoints_start(struct endpoints *e, uint16_t port, struct errmsg *msg);
 /* Serves only that function instead, by the certificate of a user. NOMEM. */
-NODISCARD struct status endpoints_preview(struct endpoints *e, const struct web_route *route);
+struct status endpoints_preview(struct endpoints *e, const struct web_route *route);
 /* Once a second: reports the counts, looks at the certificates, and retries blocked ports. */
 void endpoints_look(struct endpoints *e);
 /* After http.certificate was read again. */

@@ -30,21 +30,20 @@ void function_header_rules_share_host(struct function_header_rules *rules, uint1
 /* Finds the first parameter that carries a link to a sandbox; NULL: there is none. */
 const char *function_query_link(const char *query);
 /* Appends '?' and the other parameters, if there are any. NOMEM. */
-NODISCARD struct status function_query_write_without_link(const char *query, struct buffer *out);
+struct status function_query_write_without_link(const char *query, struct buffer *out);
 
 /* Is it the handshake of a WebSocket? */
 bool function_request_upgrades(const struct http_request *r);
 
 /* Appends the request with its body as HTTP/1.1; of an upload, only the head. NOMEM. */
-NODISCARD struct status function_request_write(const struct http_request *r,
-                                               const struct function_header_rules *rules,
-                                               struct buffer *out);
+struct status function_request_write(const struct http_request *r,
+                                     const struct function_header_rules *rules, struct buffer *out);
 
 /* Fills `out`, which holds HTTP_RESPONSE_HEADERS_MAX headers, with those that the client gets.
  * They borrow from the response and from `text`, which is overwritten. NOMEM. */
-NODISCARD struct status function_response_headers(const struct http_response *response,
-                                                  const struct function_header_rules *rules,
-                                                  struct buffer *text, struct http_header *out,
-                                                  size_t *count);
+struct status function_response_headers(const struct http_response *response,
+                                        const struct function_header_rules *rules,
+                                        struct buffer *text, struct http_header *out,
+                                        size_t *count);
 
 #endif

@@ -479,7 +479,7 @@ static void on_answer(struct upstream_request *e, const struct message *m)
     struct status s = p->http != NULL ? response_relay(p, m, &msg) : status_ok();
     scratch_trim(&p->front->proxy.bytes);
     if (!status_is_ok(s)) {
-        (void)status_prefix(&msg, s, "function %s", p->target.function);
+        status_ignore(status_prefix(&msg, s, "function %s", p->target.function));
         refuse(p, s.code == STATUS_INVALID ? STATUS_FAILED : s.code, 0, msg.text);
     } else if (m->type == MESSAGE_CALL_REPLY ||
                (p->http == NULL && function_upload_is_cut(&p->upload))) {

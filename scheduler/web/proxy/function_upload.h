@@ -22,9 +22,9 @@ void function_upload_allow(struct http_request *r, uint64_t idle_ms);
 
 /* Writes the call's payload into the empty buffer: the whole request if it fits, whose body is then
  * dropped, and otherwise the head of an upload. NOMEM. */
-NODISCARD struct status function_upload_prepare(struct function_upload *u, struct http_request *r,
-                                                const struct function_header_rules *rules,
-                                                struct buffer *out);
+struct status function_upload_prepare(struct function_upload *u, struct http_request *r,
+                                      const struct function_header_rules *rules,
+                                      struct buffer *out);
 
 /* Sends what has arrived and the credit allows, and returns the number of bytes. r: NULL once the
  * request has ended. */

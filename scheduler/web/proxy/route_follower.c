@@ -139,7 +139,7 @@ static void page_ask(struct route_follower *f, struct followed_list *l, const ch
                                                .gateway = f->gateway}};
     l->pass_index = after[0] != '\0' ? l->pass_index : 0;
     l->request = (struct upstream_request){.answered = on_page, .data = f};
-    (void)upstream_request_start(f->upstream, &l->request, &m, NULL).code;
+    status_ignore(upstream_request_start(f->upstream, &l->request, &m, NULL));
 }
 
 static struct status page_take(struct route_follower *f, const struct web_list *page,

@@ -43,7 +43,7 @@ static inline void port_set_flip(struct port_set *s, uint16_t port)
 void route_table_port_host(uint16_t port, char out[ROUTE_PORT_HOST_BYTES]);
 
 /* Copies the route. NOMEM; the table may have a part of it then. */
-NODISCARD struct status route_table_add(struct route_table *t, const struct web_route *r);
+struct status route_table_add(struct route_table *t, const struct web_route *r);
 void route_table_close(struct route_table *t);
 
 /* host: a custom host, or the label of a default host. A label has no dot, so the two never meet.

@@ -52,13 +52,12 @@ struct open_request {
 };
 
 /* Counts the message m, whose encoding has so many bytes. LIMIT, naming the holder that is full. */
-NODISCARD struct status open_requests_add(struct open_requests *o, const char *credential,
-                                          const struct message *m, size_t bytes,
-                                          struct open_request *out, struct errmsg *msg);
+struct status open_requests_add(struct open_requests *o, const char *credential,
+                                const struct message *m, size_t bytes, struct open_request *out,
+                                struct errmsg *msg);
 /* Counts a lookup of the tunnel with that label. client is a hash of its address. LIMIT. */
-NODISCARD struct status open_requests_add_lookup(struct open_requests *o, uint64_t client,
-                                                 const char *label, struct open_request *out,
-                                                 struct errmsg *msg);
+struct status open_requests_add_lookup(struct open_requests *o, uint64_t client, const char *label,
+                                       struct open_request *out, struct errmsg *msg);
 /* The message is not kept any more, but the request stays open. */
 void open_requests_shrink(struct open_request *r);
 void open_requests_remove(const struct open_request *r);

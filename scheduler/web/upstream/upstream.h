@@ -78,9 +78,8 @@ struct upstream_request {
 };
 
 /* Dials all addresses. Errors of link_hub_open. */
-NODISCARD struct status upstream_open(struct upstream **out, uv_loop_t *loop,
-                                      const struct tls_identity *own, char *const *addresses,
-                                      size_t count, struct errmsg *msg);
+struct status upstream_open(struct upstream **out, uv_loop_t *loop, const struct tls_identity *own,
+                            char *const *addresses, size_t count, struct errmsg *msg);
 struct upstream_routing {
     const char *listen, *advertise; /* as in web.yaml; borrowed */
     /* Called once, when a scheduler first answers. The address lives as long as the upstream. */
@@ -89,8 +88,8 @@ struct upstream_routing {
 };
 /* Listens for agents. Calls then bypass the leader, as far as it allows (proto/routed.h). Errors of
  * link_hub_listen. */
-NODISCARD struct status upstream_route(struct upstream *u, const struct tls_identity *own,
-                                       const struct upstream_routing *plan, struct errmsg *msg);
+struct status upstream_route(struct upstream *u, const struct tls_identity *own,
+                             const struct upstream_routing *plan, struct errmsg *msg);
 /* Keeps what a public function's requests need without a leader. */
 void upstream_expect(struct upstream *u, const char *function);
 /* Whether no leader is heard, and warm functions are served all the same. */
@@ -104,8 +103,8 @@ void upstream_obey_drills(struct upstream *u, struct injector *injector);
 /* No request may be under way. The memory goes when the loop has run. */
 void upstream_close(struct upstream *u);
 /* For connections from now on. */
-NODISCARD struct status upstream_renew(struct upstream *u, const struct tls_identity *own,
-                                       struct errmsg *msg);
+struct status upstream_renew(struct upstream *u, const struct tls_identity *own,
+                             struct errmsg *msg);
 /* Our certificate has expired, which a scheduler looks at only when a connection opens. From now on
  * each request is answered as if its token had expired, with `why`, which is borrowed. Only a call
  * or a change that the leader has already goes on. Answers come from inside. */
@@ -141,8 +140,8 @@ static inline bool upstream_leader_is_connected(const struct upstream *u)
 
 /* The message is copied. LIMIT (open_requests.h), INVALID (larger than a frame), NOMEM. Nothing is
  * answered then. */
-NODISCARD struct status upstream_request_start(struct upstream *u, struct upstream_request *r,
-                                               const struct message *m, struct errmsg *msg);
+struct status upstream_request_start(struct upstream *u, struct upstream_request *r,
+                                     const struct message *m, struct errmsg *msg);
 /* No answer comes any more, and the leader ends a call, a wait or a log. Safe on one that is not
  * under way. */
 void upstream_request_cancel(struct upstream_request *r);

@@ -64,7 +64,7 @@ static void on_message(void *data, struct link *l, struct bytes payload)
         assert_true(status_is_ok(buffer_append(&e->last_message, payload.data, payload.size)));
     }
     if (e->echo) {
-        (void)link_send(l, &payload, 1).code;
+        status_ignore(link_send(l, &payload, 1));
     }
 }
 

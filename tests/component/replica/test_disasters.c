@@ -291,7 +291,7 @@ static bool commit_until_refused(struct cluster *c, uint64_t id)
     struct node *n = &c->nodes[id - 1];
     assert_false(n->fatal);
     if (replica_status(n->replica).proposals < 8) {
-        (void)status_is_ok(node_propose(n, 1, 256 << 10, &ticket));
+        status_ignore(node_propose(n, 1, 256 << 10, &ticket));
     }
     const struct replica_status st = replica_status(n->replica);
     return st.disk_low && st.proposals == 0;

@@ -327,7 +327,7 @@ static void propose(struct sim *s)
             continue;
         }
         uint64_t number = s->tickets++;
-        (void)status_is_ok(replica_propose(n->replica, number, bytes_of(&number, sizeof number)));
+        status_ignore(replica_propose(n->replica, number, bytes_of(&number, sizeof number)));
     }
 }
 

@@ -77,7 +77,7 @@ static const char *corpus_ca(void)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct backup_seal seal = {.open = open_sealed};
-    (void)read_all(bytes_of(data, size), NULL, corpus_ca());
-    (void)read_all(bytes_of(data, size), &seal, corpus_ca());
+    status_ignore(read_all(bytes_of(data, size), NULL, corpus_ca()));
+    status_ignore(read_all(bytes_of(data, size), &seal, corpus_ca()));
     return 0;
 }

@@ -13,7 +13,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct package_inventory found = {.count = 0};
     struct package_summary summary;
     struct buffer text = {0};
-    (void)status_is_ok(package_inventory_check(input, &summary, NULL));
+    status_ignore(package_inventory_check(input, &summary, NULL));
     for (enum package_file kind = 0; kind < PACKAGE_FILES; kind++) {
         package_file_read(kind, input, &found);
     }
@@ -23,7 +23,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     struct exploited_list exploited = {NULL};
     struct scan_result r;
-    (void)status_is_ok(exploited_list_parse(input, &exploited, NULL));
+    status_ignore(exploited_list_parse(input, &exploited, NULL));
     if (status_is_ok(scan_result_parse(input, inventory, &exploited, &r, NULL))) {
         for (size_t i = 0; i < r.count; i++) {
             const struct vuln_report report = {.matches = &r.matches[i], .matches_count = 1};

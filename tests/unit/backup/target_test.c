@@ -51,7 +51,7 @@ static int teardown(void **state)
     (void)chmod(p->folder, 0700);
     if (status_is_ok(target_list(p->target, &list, NULL))) {
         for (size_t i = 0; i < list.count; i++) {
-            (void)status_is_ok(target_remove(p->target, list.items[i].name, NULL));
+            status_ignore(target_remove(p->target, list.items[i].name, NULL));
         }
     }
     target_list_close(&list);

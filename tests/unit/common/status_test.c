@@ -73,7 +73,7 @@ static void fail_cuts_a_long_line(void **state)
     memset(big, 'a', sizeof big);
     big[sizeof big - 1] = '\0';
     struct errmsg msg;
-    (void)status_fail(&msg, STATUS_IO, "%s", big);
+    status_ignore(status_fail(&msg, STATUS_IO, "%s", big));
     assert_int_equal(strlen(msg.text), ERRMSG_BYTES_MAX - 1);
 }
 
@@ -92,7 +92,7 @@ static void prefix_of_no_message_adds_the_codes_text(void **state)
 {
     (void)state;
     struct errmsg msg = {""};
-    (void)status_prefix(&msg, status_of(STATUS_NOMEM), "load");
+    status_ignore(status_prefix(&msg, status_of(STATUS_NOMEM), "load"));
     assert_string_equal(msg.text, "load: out of memory");
 }
 
@@ -111,7 +111,7 @@ static void prefix_cuts_the_tail(void **state)
     struct errmsg msg;
     memset(msg.text, 't', sizeof msg.text);
     msg.text[ERRMSG_BYTES_MAX - 1] = '\0';
-    (void)status_prefix(&msg, status_of(STATUS_IO), "front");
+    status_ignore(status_prefix(&msg, status_of(STATUS_IO), "front"));
     assert_int_equal(strlen(msg.text), ERRMSG_BYTES_MAX - 1);
     assert_memory_equal(msg.text, "front: ttt", 10);
 }

@@ -252,7 +252,8 @@ static void an_api_token_has_no_more_than_its_creator(void **state)
     IS(OK, unbind("alice", "olga"));
     SAID("restricts 1 API token (ci in a)");
     assert_int_equal(token_rights("token.ci"), 0);
-    (void)access_refusal(&catalog.access, "token.ci", MAY(FUNCTION_CALL), NULL, now_ms, &said);
+    status_ignore(
+        access_refusal(&catalog.access, "token.ci", MAY(FUNCTION_CALL), NULL, now_ms, &said));
     SAID("its creator olga");
     IS(OK, grant("alice", "olga", "viewer", "a", 0));
     assert_int_equal(token_rights("token.ci"), MAY(FUNCTION_READ));

@@ -160,7 +160,7 @@ static void no_hash_of_a_token_reaches_a_record(void **state)
     const struct command token = value_command(&a, COMMAND_API_TOKEN_PUT);
     char hash[DIGEST_STRING_BYTES];
     hex_format(bytes_of(token.command_api_token_put.hash.v, 4), hash);
-    (void)world_apply(w, &token);
+    status_ignore(world_apply(w, &token));
     audit_flush(w->core, w->now);
     world_commit(w);
     assert_int_equal(times(w, "api_token.create"), 1);

@@ -61,7 +61,7 @@ static size_t commit_once(struct world *w)
         const struct buffer *b = &batch[k].command;
         assert_int_equal(command_decode(bytes_of(b->data, b->size), &a, &cmd, NULL).code,
                          STATUS_OK);
-        (void)core_apply(w->core, w->now, ++w->index, &cmd, NULL);
+        status_ignore(core_apply(w->core, w->now, ++w->index, &cmd, NULL));
         core_proposed(w->core, w->now, batch[k].ticket, status_ok(), w->index);
         arena_close(&a);
         buffer_close(&batch[k].command);

@@ -103,8 +103,8 @@ static void what_is_of_another_namespace_is_as_what_is_not_there(void **state)
             struct any r;
             row = any_fill(&r, n % REQUESTS, all_of ? "" : pair[k], all_of ? pair[k] : "a/f");
             if (r.m.type == MESSAGE_LOGS) { /* As it returns once no agent has named a function. */
-                (void)id_parse(pair[k], INSTANCE_PREFIX, &r.m.logs.instance, NULL).code;
-                (void)id_parse(pair[k], INVOCATION_PREFIX, &r.m.logs.invocation, NULL).code;
+                status_ignore(id_parse(pair[k], INSTANCE_PREFIX, &r.m.logs.instance, NULL));
+                status_ignore(id_parse(pair[k], INVOCATION_PREFIX, &r.m.logs.invocation, NULL));
             }
             answer_of(w, &r.m, pair[2 + k], answers[k], sizeof answers[k]);
         }

@@ -140,9 +140,9 @@ static void a_deploy_needs_its_image(void **state)
 static void a_current_revision_keeps_its_image_and_an_older_one_does_not(void **state)
 {
     struct fixture *f = *state;
-    (void)put(f, "a", 1);
-    (void)put(f, "b", 2);
-    (void)deploy(f, "f", 1, ref("a", 1));
+    status_ignore(put(f, "a", 1));
+    status_ignore(put(f, "b", 2));
+    status_ignore(deploy(f, "f", 1, ref("a", 1)));
     assert_int_equal(delete(f, "a").code, STATUS_CONFLICT);
     assert_non_null(strstr(f->msg.text, "function f uses image a@sha256:01"));
     assert_int_equal(deploy(f, "f", 2, ref("b", 2)).code, STATUS_OK);
@@ -158,10 +158,10 @@ static void gc_forgets_superseded_versions_that_no_revision_uses(void **state)
 {
     struct fixture *f = *state;
     for (uint8_t v = 1; v <= 3; v++) {
-        (void)put(f, "a", v);
+        status_ignore(put(f, "a", v));
     }
-    (void)deploy(f, "f", 1, ref("a", 1));
-    (void)deploy(f, "f", 2, "");
+    status_ignore(deploy(f, "f", 1, ref("a", 1)));
+    status_ignore(deploy(f, "f", 2, ""));
     assert_int_equal(collect(f, 1000).code, STATUS_OK);
     assert_non_null(resolve(f, ref("a", 1))); /* history may go back to it */
     assert_null(resolve(f, ref("a", 2)));
@@ -194,10 +194,10 @@ static void a_snapshot_keeps_images_and_their_order(void **state)
     struct state exported, decoded;
     struct buffer frame = {0};
     struct catalog other = {0};
-    (void)put(f, "a", 1);
-    (void)put(f, "a", 2);
-    (void)put(f, "a", 1);
-    (void)collect(f, 7);
+    status_ignore(put(f, "a", 1));
+    status_ignore(put(f, "a", 2));
+    status_ignore(put(f, "a", 1));
+    status_ignore(collect(f, 7));
     assert_int_equal(catalog_export(&f->catalog, &a, &exported).code, STATUS_OK);
     assert_int_equal(state_encode(&exported, &frame).code, STATUS_OK);
     assert_int_equal(state_decode(bytes_of(frame.data, frame.size), &a, &decoded, NULL).code,
@@ -207,7 +207,7 @@ static void a_snapshot_keeps_images_and_their_order(void **state)
     const struct catalog_image *newest;
     assert_int_equal(images_resolve(&other.images, "a", &newest, NULL).code, STATUS_OK);
     assert_string_equal(newest->ref, ref("a", 1));
-    (void)put(f, "a", 2);
+    status_ignore(put(f, "a", 2));
     assert_true(catalog_digest(&other) != catalog_digest(&f->catalog));
     catalog_close(&other);
     buffer_close(&frame);

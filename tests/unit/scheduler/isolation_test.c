@@ -119,7 +119,7 @@ static void the_schedulers_addresses_go_along(void **state)
     struct world *w = *state;
     const struct command put = {.type = COMMAND_SCHEDULER_PUT,
                                 .command_scheduler_put = {.name = "s1", .address = "10.0.0.1:9"}};
-    (void)world_apply(w, &put);
+    status_ignore(world_apply(w, &put));
     forget_lines(w);
     run_now(w);
     expect(w, "u1 reply 7 OK 1 nodes\na1 isolation_check 1 cell 10.0.0.1:9\n");

@@ -41,11 +41,11 @@ static void agents_are_told_who_leads_and_what_is_revoked(void **state)
     expect(w, "a2 lead term=5\n");
     const struct command put = {.type = COMMAND_SCHEDULER_PUT,
                                 .command_scheduler_put = {.name = "s1", .address = "127.0.0.1:1"}};
-    (void)world_apply(w, &put);
+    status_ignore(world_apply(w, &put));
     expect(w, "a1 lead term=5 s1=127.0.0.1:1\na2 lead term=5 s1=127.0.0.1:1\n");
     const struct command revoke = {.type = COMMAND_REVOKE,
                                    .command_revoke = {.what = "agent/n9", .reason = ""}};
-    (void)world_apply(w, &revoke);
+    status_ignore(world_apply(w, &revoke));
     expect(w, "a1 revocation agent/n9\na2 revocation agent/n9\n");
     agent_open(w, 3);
     expect(w, "a3 lead term=5 s1=127.0.0.1:1 -agent/n9\n");
@@ -64,12 +64,12 @@ static void agents_hear_who_has_a_name_now(void **state)
             .id = "t", .role = "agent", .name = "n9", .family = "4f00112233445566"}};
     const struct command admit = {.type = COMMAND_NODE_ADMIT, .command_node_admit.name = "n9"};
     const struct command remove = {.type = COMMAND_NODE_REMOVE, .command_node_remove.name = "n9"};
-    (void)world_apply(w, &token);
-    (void)world_apply(w, &admit);
+    status_ignore(world_apply(w, &token));
+    status_ignore(world_apply(w, &admit));
     expect(w, "");
-    (void)world_apply(w, &remove);
+    status_ignore(world_apply(w, &remove));
     expect(w, "a1 revocation agent/n9\n");
-    (void)world_apply(w, &use);
+    status_ignore(world_apply(w, &use));
     expect(w, "a1 revocation agent/n9#4f00112233445566\n");
 }
 
@@ -310,7 +310,7 @@ static void a_new_leader_starts_nothing_before_agents_had_time_to_report(void **
 {
     struct world *w = *state;
     const struct command admit = {.type = COMMAND_NODE_ADMIT, .command_node_admit = {.name = "n2"}};
-    (void)world_apply(w, &admit);
+    status_ignore(world_apply(w, &admit));
     new_leader(w);
     agent_register_empty(w, 1); /* n2 has not reported. */
     user_call(w, 1, 1, "f", "", 0);

@@ -181,7 +181,7 @@ static void apply(struct run *r, const struct command *cmd)
         HOLDS(r, !r->revisions[current(r)].served);
         seen.automatic++;
     }
-    (void)core_apply(r->core, r->now, ++r->index, cmd, NULL);
+    status_ignore(core_apply(r->core, r->now, ++r->index, cmd, NULL));
     for (const struct catalog_revision *k = back ? catalog_current(function(r))->next : NULL;
          k != NULL; k = k->next) {
         r->revisions[k->id.v[0]].rolled_back = true;

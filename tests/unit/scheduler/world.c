@@ -488,7 +488,7 @@ void world_commit(struct world *w)
         assert_int_equal(
             command_decode(bytes_of(p.command.data, p.command.size), &a, &cmd, NULL).code,
             STATUS_OK);
-        (void)core_apply(w->core, w->now, ++w->index, &cmd, NULL);
+        status_ignore(core_apply(w->core, w->now, ++w->index, &cmd, NULL));
         core_proposed(w->core, w->now, p.ticket, status_ok(), w->index);
         arena_close(&a);
         buffer_close(&p.command);
