@@ -491,7 +491,7 @@ static void metrics_answer(struct agent *a, uint64_t peer, const struct message 
         counts.snapshots = snapshots_stats(a->snapshots);
     }
     agent_metrics_gpu_holders(a->metrics, agent_gpus_inventory(a->gpus), a->core);
-    struct buffer text = {0};
+    struct buffer text = {};
     struct status s = agent_metrics_print(a->metrics, &counts, &text);
     const struct message answer = {
         .type = MESSAGE_METRICS_TEXT,
@@ -562,7 +562,7 @@ static void stored_logs_get_take(struct agent *a, uint64_t peer, const struct me
     if (a->instances == NULL || !is_leaders(a, peer, m)) {
         return;
     }
-    struct arena arena = {0};
+    struct arena arena = {};
     struct message answer = {.type = MESSAGE_STORED_LOGS, .request = m->request};
     log_handover_read(a->instances, m->stored_logs_get.after, &arena, &answer.stored_logs);
     (void)dispatch_send(a, peer, &answer);

@@ -161,7 +161,7 @@ static void cpu_read(struct machine *p, uint64_t now_us, char *text, struct mach
 void machine_read(struct machine *p, uint64_t now_us, struct machine_sample *out)
 {
     char text[FILE_BYTES_MAX];
-    *out = (struct machine_sample){0};
+    *out = (struct machine_sample){};
     cpu_read(p, now_us, text, out);
     uint64_t total;
     uint64_t available;

@@ -258,7 +258,7 @@ static struct status open_with_space(struct daemon *d, const struct agent_config
 
 static int run_daemon(const struct options *o, const struct agent_config *config)
 {
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     struct places places;
     struct agent_paths paths;
     if (!status_is_ok(paths_find(o, config, &places, &paths, &msg))) {
@@ -270,7 +270,7 @@ static int run_daemon(const struct options *o, const struct agent_config *config
     if (!status_is_ok(machine_check(config, &msg))) {
         return fail(&msg);
     }
-    struct daemon d = {0};
+    struct daemon d = {};
     int rc = uv_loop_init(&d.loop);
     CHECK(rc == 0);
     struct status s = open_with_space(&d, config, &paths, &msg);
@@ -291,7 +291,7 @@ static int main_run(const struct options *o)
     if (o->config == NULL) {
         return usage("--config is missing");
     }
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     struct agent_config *config;
     if (!status_is_ok(agent_config_load(o->config, &config, &msg))) {
         return fail(&msg);
@@ -373,7 +373,7 @@ static int main_join(const struct options *o)
     if (o->token_file == NULL || o->data == NULL || o->config_out == NULL) {
         return usage("join needs --token-file, --data and --config-out");
     }
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     struct name name;
     if (o->name != NULL &&
         !status_is_ok(name_parse("name", o->name, strlen(o->name), &name, &msg))) {
@@ -414,7 +414,7 @@ static struct status lock_wait(const char *data, int *fd, struct errmsg *msg)
 
 static int stop_instances(const char *folder)
 {
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     AUTO_CLOSE int fd = -1;
     if (!status_is_ok(lock_wait(folder, &fd, &msg))) {
         return fail(&msg);
@@ -449,7 +449,7 @@ static int main_stop_instances(const struct options *o)
     if (o->config == NULL) {
         return usage("stop-instances needs --data or --config");
     }
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     struct agent_config *config;
     if (!status_is_ok(agent_config_load(o->config, &config, &msg))) {
         return fail(&msg);
@@ -463,7 +463,7 @@ static int main_stop_instances(const struct options *o)
 
 static int main_walls(const struct options *o)
 {
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     struct agent_config *config = NULL;
     if (o->config != NULL && !status_is_ok(agent_config_load(o->config, &config, &msg))) {
         return fail(&msg);
@@ -489,7 +489,7 @@ static int main_firewall(const struct options *o)
 /* Exits with 0 whenever it prints a report. */
 static int run_check(const struct options *o, const struct agent_config *config)
 {
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     struct places places;
     struct agent_paths paths;
     if (!status_is_ok(paths_find(o, config, &places, &paths, &msg)) ||
@@ -519,7 +519,7 @@ static int run_check(const struct options *o, const struct agent_config *config)
 
 static int main_check(const struct options *o)
 {
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     struct agent_config *config;
     if (!status_is_ok(agent_config_load_unjoined(o->config, &config, &msg))) {
         return fail(&msg);
@@ -572,7 +572,7 @@ int main(int argc, const char **argv)
     /* nng's threads may still be freeing connections when main returns: OpenSSL stays usable. */
     (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
     allocator_keep_buffers(4 * PAYLOAD_BYTES_MAX);
-    struct options o = {0};
+    struct options o = {};
     const struct poptOption table[] = {
         {"config", 'c', POPT_ARG_STRING, &o.config, 0, "the agent's configuration file", "FILE"},
         {"cell", 0, POPT_ARG_STRING, &o.cell, 0,

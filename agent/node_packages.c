@@ -108,7 +108,7 @@ static void search_consider(struct node_packages *p, uint64_t now_us)
 {
     const uint64_t age_us = p->searched_us == 0 ? UINT64_MAX : now_us - p->searched_us;
     char path[PATH_MAX];
-    struct stat st = {0};
+    struct stat st = {};
     if (p->working || age_us < SEARCH_APART_US) {
         return;
     }

@@ -141,7 +141,7 @@ static void on_work_done(uv_work_t *work, int status)
 
 void plaintext_tick(struct plaintext *p, const struct instance_table *instances)
 {
-    struct buffer used = {0};
+    struct buffer used = {};
     if (p->working || p->clean || !status_is_ok(instance_table_left_behind(instances, &used)) ||
         (used.size == p->used.size && uv_now(p->loop) < p->due_ms)) {
         buffer_close(&used);

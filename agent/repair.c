@@ -141,7 +141,7 @@ static void findings_take(struct repair *r, const struct findings *f)
     if (f->disk_error != 0) {
         /* The check that finds the disk usable again also makes the vault, so that no start in
  * between writes plaintext. */
-        r->vault = (struct backoff){0};
+        r->vault = (struct backoff){};
     }
     fault_describe(r, f, fault);
     if (strcmp(fault, r->fault) == 0) {
@@ -155,7 +155,7 @@ static void findings_take(struct repair *r, const struct findings *f)
     }
     LOG_INFO("the node's storage works again");
     agent_core_no_cells(a->core, self_check_no_cells(a->self_check));
-    r->probes = (struct backoff){0};
+    r->probes = (struct backoff){};
     dispatch_write_again(a);
 }
 

@@ -83,7 +83,7 @@ int builder_main(int argc, char **argv)
     (void)builder_result_set("reads_preamble", json_true());
     (void)builder_result_set("reads_paths", json_true());
     struct parsed p;
-    struct buffer variables = {0};
+    struct buffer variables = {};
     int code = parse_open(&p, argc, argv);
     if (p.verb != NULL) { /* The runner has made the first word `deploy`. */
         struct errmsg msg = {.text = ""};

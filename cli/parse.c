@@ -34,7 +34,7 @@ bool parse_wants_next(const char *word)
 
 static struct words words_find(int argc, char *const *argv)
 {
-    struct words w = {0};
+    struct words w = {};
     for (int i = 1; i < argc && w.verb == 0 && strcmp(argv[i], "--") != 0; i++) {
         if (argv[i][0] == '-' && argv[i][1] != '\0') {
             i += parse_wants_next(argv[i]);

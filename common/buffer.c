@@ -18,7 +18,7 @@ bool bytes_equal(struct bytes a, struct bytes b)
 void buffer_close(struct buffer *b)
 {
     mem_free(b->data);
-    *b = (struct buffer){0};
+    *b = (struct buffer){};
 }
 
 struct status buffer_reserve(struct buffer *b, size_t more)
@@ -85,7 +85,7 @@ struct bytes reader_bytes(struct reader *r, size_t size)
 {
     if (r->failed || size > r->rest.size) {
         r->failed = true;
-        return (struct bytes){0};
+        return (struct bytes){};
     }
     struct bytes taken = {r->rest.data, size};
     if (size > 0) {
@@ -136,7 +136,7 @@ struct bytes reader_blob(struct reader *r, size_t max)
     uint32_t size = reader_u32(r);
     if (size > max) {
         r->failed = true;
-        return (struct bytes){0};
+        return (struct bytes){};
     }
     return reader_bytes(r, size);
 }

@@ -136,7 +136,7 @@ static bool parse_unix(const char *text, uint64_t *unix_ms)
 
 static bool parse(const char *text, uint64_t *unix_ms)
 {
-    struct date d = {0};
+    struct date d = {};
     uint32_t ms = 0;
     int32_t ahead;
     const char *at = text;

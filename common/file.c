@@ -197,7 +197,7 @@ void file_draft_close(struct file_draft *d)
 
 struct status file_replace(const char *path, mode_t mode, struct bytes data, struct errmsg *msg)
 {
-    AUTO_DRAFT struct file_draft d = {0};
+    AUTO_DRAFT struct file_draft d = {};
     if (file_draft_open(&d, AT_FDCWD, path, NULL, mode) &&
         file_draft_commit(&d, data, FILE_SYNCED)) {
         return status_ok();

@@ -118,7 +118,7 @@ struct status name_parse(const char *what, const char *text, size_t size, struct
                                what, quoted);
         }
     }
-    struct name parsed = {{0}};
+    struct name parsed = {};
     memcpy(parsed.text, text, size);
     *out = parsed;
     return status_ok();
@@ -155,7 +155,7 @@ struct status qname_parse(const char *what, const char *text, size_t size, struc
         return status_fail(msg, STATUS_INVALID, "%s \"%s\" is written without \"%s/\"", what,
                            quoted, NAMESPACE_DEFAULT);
     }
-    struct name parsed = {{0}};
+    struct name parsed = {};
     memcpy(parsed.text, text, size);
     *out = parsed;
     return status_ok();
@@ -164,7 +164,7 @@ struct status qname_parse(const char *what, const char *text, size_t size, struc
 void qname_namespace(const char *qname, struct name *out)
 {
     const char *slash = strchr(qname, '/');
-    struct name space = {{0}};
+    struct name space = {};
     if (slash == NULL) {
         memcpy(space.text, NAMESPACE_DEFAULT, sizeof NAMESPACE_DEFAULT);
     } else if (slash - qname <= NAME_BYTES_MAX) {

@@ -29,7 +29,7 @@ static inline json_t *json_text(const char *text)
     if (whole != NULL) {
         return whole;
     }
-    struct buffer clean = {0};
+    struct buffer clean = {};
     struct status s = status_ok();
     bool odd = false;
     while (*text != '\0' && status_is_ok(s)) {

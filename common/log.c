@@ -207,7 +207,7 @@ size_t log_line(char *out, size_t out_size, enum log_format format, uint64_t uni
     }
     struct line l = {out, out_size - sizeof tail - 2, 0, false};
     time_t seconds = (time_t)(unix_us / 1000000);
-    struct tm tm = {0};
+    struct tm tm = {};
     (void)gmtime_r(&seconds, &tm);
     char stamp[48];
     size_t stamp_size = strftime(stamp, sizeof stamp, "%Y-%m-%dT%H:%M:%S", &tm);

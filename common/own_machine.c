@@ -192,7 +192,7 @@ struct directory_source own_machine_source_follow(const char *mountinfo, const c
 struct directory_source own_machine_source(const char *path)
 {
     struct directory_source source = {.is_local = false};
-    struct buffer text = {0};
+    struct buffer text = {};
     AUTO_CLOSE int fd = open("/proc/self/mountinfo", O_RDONLY | O_CLOEXEC);
     if (fd >= 0 && file_read_all(fd, MOUNTINFO_BYTES_MAX, &text)) {
         source = own_machine_source_follow((const char *)text.data, path);

@@ -15,7 +15,7 @@ struct buffer *parts_next(struct parts *p)
     if (p->count > 0) {
         p->bytes += p->items[p->count - 1].size;
     }
-    p->items[p->count] = (struct buffer){0};
+    p->items[p->count] = (struct buffer){};
     return &p->items[p->count++];
 }
 
@@ -36,5 +36,5 @@ void parts_close(struct parts *p)
         buffer_close(&p->items[i]);
     }
     mem_free(p->items);
-    *p = (struct parts){0};
+    *p = (struct parts){};
 }

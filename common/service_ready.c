@@ -34,7 +34,7 @@ static int send_to(const char *path, const char *text, int passed)
     union {
         char bytes[CMSG_SPACE(sizeof passed)];
         struct cmsghdr head;
-    } control = {{0}};
+    } control = {};
     struct iovec part = {(void *)(uintptr_t)text, strlen(text)};
     const struct msghdr m = {.msg_name = &to,
                              .msg_namelen = to_size,

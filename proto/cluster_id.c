@@ -96,7 +96,7 @@ struct status cluster_id_line_read(const char *line, struct cluster_id *c, uint6
                                    size_t count)
 {
     CHECK(count <= CLUSTER_ID_NUMBERS_MAX);
-    uint64_t found[CLUSTER_ID_NUMBERS_MAX] = {0};
+    uint64_t found[CLUSTER_ID_NUMBERS_MAX] = {};
     char id[ID_STRING_BYTES], again[CLUSTER_ID_LINE_BYTES];
     struct cluster_id read = {.kind = CLUSTER_ID_NONE};
     const char *at = line;

@@ -260,7 +260,7 @@ static struct status envelope_pack(const struct message *m, uint32_t body_number
 
 struct status message_encode(const struct message *m, struct buffer *out)
 {
-    struct arena a = {0};
+    struct arena a = {};
     uint32_t number = 0;
     bool made = false;
     union {
@@ -321,7 +321,7 @@ struct status message_decode(struct bytes in, struct arena *a, struct message *o
 
 struct status command_encode(const struct command *c, struct buffer *out)
 {
-    struct arena a = {0};
+    struct arena a = {};
     Skep__V1__Command e;
     skep__v1__command__init(&e);
     e.time_ms = c->time_ms;
@@ -406,7 +406,7 @@ struct status command_decode(struct bytes in, struct arena *a, struct command *o
         if (p == NULL) {                                                                           \
             return unpack_failed(&unpacking, #type, in.size, msg);                                 \
         }                                                                                          \
-        struct type m = {0};                                                                       \
+        struct type m = {};                                                                        \
         TRY(decode_##type(a, p, &m, UNKNOWN_REFUSED, msg));                                        \
         struct need need = type##_need(&m);                                                        \
         TRY(readable(need, msg));                                                                  \

@@ -80,7 +80,7 @@ ROW_COPIER(start)
 struct status function_spec_copy(struct arena *a, const struct function_spec *from,
                                  struct function_spec *out)
 {
-    struct function_spec copy = {0};
+    struct function_spec copy = {};
     if (!copy_function_spec(a, from, &copy)) {
         return status_of(STATUS_NOMEM);
     }
@@ -101,7 +101,7 @@ struct status start_copy(struct arena *a, const struct start *from, struct start
 struct status image_spec_copy(struct arena *a, const struct image_spec *from,
                               struct image_spec *out)
 {
-    struct image_spec copy = {0};
+    struct image_spec copy = {};
     if (!copy_image_spec(a, from, &copy)) {
         return status_of(STATUS_NOMEM);
     }
@@ -204,7 +204,7 @@ ROW_SHORTENER(volume_inventory)
 struct status gpu_inventory_copy(struct arena *a, const struct gpu_inventory *from,
                                  struct gpu_inventory *out)
 {
-    struct gpu_inventory copy = {0};
+    struct gpu_inventory copy = {};
     if (!short_gpu_inventory(a, from, &copy)) {
         return status_of(STATUS_NOMEM);
     }
@@ -222,7 +222,7 @@ struct status gpu_inventory_copy(struct arena *a, const struct gpu_inventory *fr
 struct status snapshot_inventory_copy(struct arena *a, const struct snapshot_inventory *from,
                                       struct snapshot_inventory *out)
 {
-    struct snapshot_inventory copy = {0};
+    struct snapshot_inventory copy = {};
     if (!short_snapshot_inventory(a, from, &copy)) {
         return status_of(STATUS_NOMEM);
     }
@@ -233,7 +233,7 @@ struct status snapshot_inventory_copy(struct arena *a, const struct snapshot_inv
 struct status volume_inventory_copy(struct arena *a, const struct volume_inventory *from,
                                     struct volume_inventory *out)
 {
-    struct volume_inventory copy = {0}, cut = *from;
+    struct volume_inventory copy = {}, cut = *from;
     if (cut.directories_count > DIRECTORIES_MAX) {
         cut.directories_count = DIRECTORIES_MAX;
     }

@@ -45,7 +45,7 @@ size_t sandbox_link_label_size(const char *text)
 
 bool sandbox_link_parse(const char *text, struct sandbox_link *out)
 {
-    struct sandbox_link l = {0};
+    struct sandbox_link l = {};
     char copy[SANDBOX_LINK_BYTES], *at;
     (void)snprintf(copy, sizeof copy, "%s", text != NULL ? text : "");
     const size_t label = label_parse(copy, &l);

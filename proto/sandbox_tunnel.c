@@ -83,7 +83,7 @@ void sandbox_tunnel_format(const struct sandbox_tunnel *t, char out[SANDBOX_TUNN
 
 bool sandbox_tunnel_parse(const char *text, struct sandbox_tunnel *out)
 {
-    struct sandbox_tunnel t = {0};
+    struct sandbox_tunnel t = {};
     char hold[ID_STRING_BYTES] = "", written[SANDBOX_TUNNEL_BYTES];
     const size_t digits = port_parse(text, &t.port);
     const size_t size = strcspn(text, ".");

@@ -127,7 +127,7 @@ static void encode(struct world *w, void *data, uint64_t turn)
     if (b->turn != turn) {
         return;
     }
-    struct parts parts = {0};
+    struct parts parts = {};
     struct status encoded = core_pin_encode(b->pin, &parts);
     CHECK(status_is_ok(encoded));
     for (size_t i = 0; i < parts.count; i++) {

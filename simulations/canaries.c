@@ -176,7 +176,7 @@ static bool grant_take(struct canaries *k, struct id128 invocation)
 {
     for (size_t i = 0; i < GRANTS_KEPT && i < k->grants; i++) {
         if (id_compare(k->granted[i], invocation) == 0) {
-            k->granted[i] = (struct id128){0};
+            k->granted[i] = (struct id128){};
             return true;
         }
     }
@@ -256,7 +256,7 @@ static void stale_move_propose(struct scheduler *s, struct canaries *k, uint64_t
 {
     for (size_t n = 0; n < FUNCTIONS_COUNT; n++) {
         const struct state_release *r = open_release(s, functions[n].name);
-        struct buffer bytes = {0};
+        struct buffer bytes = {};
         if (r == NULL) {
             continue;
         }

@@ -131,9 +131,9 @@ void checks_stored(struct checks *c, const struct scheduler *s, const struct par
                                  .propose = scratch_propose,
                                  .random = scratch_random,
                                  .payload_dropped = scratch_dropped};
-    const struct core_config config = {0};
+    const struct core_config config = {};
     struct core *scratch = mem_must(core_new(&env, &config));
-    struct buffer bytes = {0};
+    struct buffer bytes = {};
     struct errmsg msg = {.text = ""};
     for (size_t i = 0; i < state->count; i++) {
         CHECK(status_is_ok(buffer_append(&bytes, state->items[i].data, state->items[i].size)));

@@ -228,7 +228,7 @@ static void call_send(struct world *w, void *data, uint64_t hop)
         world_after(w, RETRY_MS * MS_US, call_send, call, hop);
         return;
     }
-    uint8_t payload[PAYLOAD_HEAD_BYTES + PADDING_MAX] = {0};
+    uint8_t payload[PAYLOAD_HEAD_BYTES + PADDING_MAX] = {};
     const uint64_t head[2] = {call->number, hop};
     memcpy(payload, head, sizeof head);
     size_t size = PAYLOAD_HEAD_BYTES + (world_chance(w, 100) ? world_below(w, PADDING_MAX) : 0);

@@ -6,7 +6,7 @@ void console_send(struct scheduler *s, uint32_t user, const struct message *m,
                   struct console_listener listener)
 {
     CHECK(user < CONSOLE_USERS);
-    struct buffer bytes = {0};
+    struct buffer bytes = {};
     s->world->schedulers->listeners[user] = listener;
     if (!s->consoles[user]) {
         const struct identity who = {.cluster = {"sim"}, .role = ROLE_USER, .name = {"operator"}};

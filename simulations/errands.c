@@ -192,7 +192,7 @@ static const struct execution *find_by_output(const struct errand *e, struct byt
     for (size_t i = 0; i < e->executions_count; i++) {
         const struct execution *x = &e->executions[i];
         uint64_t words[OUTPUT_WORDS];
-        struct digest d = {{0}};
+        struct digest d = {};
         output_of(e, x->attempt, x->term, words);
         const struct bytes bytes = bytes_of(words, sizeof words);
         if (!digest_is_zero(ref)) {
@@ -428,7 +428,7 @@ const struct execution *errand_execution(const struct errand *e)
 
 void errand_last_output(const struct errand *e, uint8_t *output, size_t size)
 {
-    uint64_t words[OUTPUT_WORDS] = {0};
+    uint64_t words[OUTPUT_WORDS] = {};
     CHECK(size == sizeof words);
     for (size_t i = 0; i < e->executions_count; i++) {
         const struct execution *x = &e->executions[i];

@@ -26,7 +26,7 @@ static void device_set(struct agent *a, size_t k, enum gpu_health health, bool o
     a->gpus[k].why = health == GPU_HEALTH_OK ? "" : "a fault";
     a->gpus[k].uuid = off_the_bus ? unknown[k] : a->uuids[k];
     a->gpu_changes = UINT64_MAX; /* The next heartbeat reports it. */
-    a->gpu_news[k] = (struct gpu_news){0};
+    a->gpu_news[k] = (struct gpu_news){};
 }
 
 static void device_recover(struct world *w, void *data, uint64_t k)
@@ -115,7 +115,7 @@ void gpu_faults_note_sent(struct agent *a, const struct message *m)
     for (size_t k = 0; k < a->inventory.gpus_count; k++) {
         struct gpu_news *news = &a->gpu_news[k];
         if (m->type == MESSAGE_NODE_REGISTER) { /* The leader may have forgotten the node. */
-            *news = (struct gpu_news){0};
+            *news = (struct gpu_news){};
         } else if (m->type == MESSAGE_HEARTBEAT && news->request == 0) {
             news->request = m->request;
         }

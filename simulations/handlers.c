@@ -163,7 +163,7 @@ static void branch_ask(struct run *r, struct branch *b)
         [PHASE_DOWNLOAD] = RUNNER_ASK_PART_GET, [PHASE_RELEASE] = RUNNER_ASK_RELEASE,
         [PHASE_INPUT] = RUNNER_ASK_PART_GET,    [PHASE_OUTPUT] = RUNNER_ASK_PART_PUT};
     struct runner_ask ask = {.id = ++r->owner->asked, .kind = kinds[b->phase]};
-    struct buffer payload = {0};
+    struct buffer payload = {};
     b->id = ask.id;
     b->asked_us = world_now(world_of(r));
     if (b->phase <= PHASE_SPAWN) {

@@ -357,7 +357,7 @@ static void on_read(struct world *w, void *data, uint64_t arg)
     DL_DELETE(i->runs, r);
     DL_APPEND(i->agent->ended_runs, r);
     r->owner = NULL;
-    uint8_t wrong[OUTPUT_BYTES] = {0};
+    uint8_t wrong[OUTPUT_BYTES] = {};
     bool swapped = world_bug(w, SIMULATION_BUG_FALSE_OUTPUT, 50);
     const bool large = r->code == STATUS_OK && r->errand != NULL && r->errand->large;
     const struct result result = {

@@ -178,7 +178,7 @@ static void run_jobs(uint64_t first, uint64_t last, int jobs, const struct simul
 static int run_range(uint64_t first, uint64_t last, int jobs, const struct simulation_options *base)
 {
     const uint64_t count = last - first + 1;
-    uint64_t ends[SEED_ENDS] = {0};
+    uint64_t ends[SEED_ENDS] = {};
     if (jobs > 1) {
         run_jobs(first, last, jobs, base, ends);
         (void)printf("%" PRIu64 " of %" PRIu64 " seeds failed\n", ends[SEED_FAILED], count);
@@ -310,7 +310,7 @@ static int run(const struct arguments *a)
 
 int main(int argc, const char **argv)
 {
-    struct arguments a = {0};
+    struct arguments a = {};
     const struct poptOption options[] = {
         {"seed", '\0', POPT_ARG_STRING, &a.seed, 0, "one seed, or the first of --count", "N"},
         {"count", '\0', POPT_ARG_INT, &a.count, 0, "how many seeds", "N"},

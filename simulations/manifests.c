@@ -183,7 +183,7 @@ void manifests_applied(const struct scheduler *s, const struct command *cmd)
     if (m->ending && cmd->type == COMMAND_RELEASE_MOVE && strcmp(cmd->by, "scheduler") != 0) {
         m->rolling = true; /* An operator who repeats the command ends the wait. */
     }
-    uint32_t current = ALL_VERSIONS, canary = 0, canaries[SERVICES_MAX] = {0};
+    uint32_t current = ALL_VERSIONS, canary = 0, canaries[SERVICES_MAX] = {};
     for (size_t k = 0; k < w->functions_count; k++) {
         const struct function *f = &w->functions[k];
         const struct catalog_function *stored = catalog_function_find(c, f->name);

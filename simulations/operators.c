@@ -186,7 +186,7 @@ static void try_deploy(struct operators *o, struct scheduler *leader)
         step_answered(o, STATUS_OK, "is left out: no revision is known to have served", 0);
         return;
     }
-    struct arena a = {0};
+    struct arena a = {};
     struct function_spec spec;
     function_spec(s->function, s->version, &a, &spec);
     const struct digest revision = function_revision(s->function, s->version);

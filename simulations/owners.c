@@ -71,7 +71,7 @@ static void call_begin(struct instance_run *i, const struct invoke *m)
 bool owners_invoke(struct instance_run *i, const struct invoke *m)
 {
     struct world *w = i->agent->world;
-    struct letter l = {0};
+    struct letter l = {};
     if (m->payload.size == sizeof l) {
         memcpy(&l, m->payload.data, sizeof l);
     }
@@ -147,7 +147,7 @@ static void on_answer(void *data, const struct message *m)
             world_fail(all->world, "hold %08x has got a second instance", world_short(o->hold));
         }
         o->instance = o->asks ? o->instance : m->outcome.instance;
-        o->hold = m->outcome.state == INVOCATION_QUEUED ? o->hold : (struct id128){0};
+        o->hold = m->outcome.state == INVOCATION_QUEUED ? o->hold : (struct id128){};
     } else if (m->type == MESSAGE_CALL_REPLY && m->call_reply.code == STATUS_NOT_FOUND) {
         o->asks = true;
     }
@@ -181,7 +181,7 @@ static void owner_act(struct world *w, struct scheduler *leader, uint32_t n)
                                        .deadline_ms = WAIT_MS * 3,
                                        .timeout_ms = timeout_draw_ms(w)}};
     } else if (world_chance(w, SILENT_PERMILLE)) {
-        o->hold = (struct id128){0};
+        o->hold = (struct id128){};
         return;
     } else if (world_chance(w, LEAVES_PERMILLE)) {
         owner_leave(w, leader, n);

@@ -81,7 +81,7 @@ static void race(struct world *w, void *data, uint64_t racer)
     if (s == NULL) {
         return;
     }
-    struct arena a = {0};
+    struct arena a = {};
     struct function_spec spec;
     uint32_t version = ++r->version;
     function_spec(&r->function, version, &a, &spec);

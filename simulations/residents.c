@@ -160,7 +160,7 @@ static bool all_are_placed(const struct world *w, char *why, size_t why_size)
 /* Each rack has room, and no node has been lost yet. */
 static void check_spread(struct world *w, const struct function *f)
 {
-    uint32_t counts[RACKS] = {0}, least = UINT32_MAX, most = 0;
+    uint32_t counts[RACKS] = {}, least = UINT32_MAX, most = 0;
     for (uint32_t n = 0; n < w->agents->count; n++) {
         counts[n % RACKS] += instances_on(&w->agents->each[n], f);
     }

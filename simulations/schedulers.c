@@ -85,7 +85,7 @@ static void env_dropped(void *data, const struct digest *payload)
 static struct status env_propose(void *data, uint64_t ticket, const struct command *c)
 {
     struct scheduler *s = data;
-    struct buffer bytes = {0};
+    struct buffer bytes = {};
     struct command proposed = *c;
     canaries_proposed(s, c);
     tamper_propose(s, &proposed);
@@ -160,7 +160,7 @@ static void on_apply(void *data, uint64_t index, uint64_t term, struct bytes byt
 {
     (void)term;
     struct scheduler *s = data;
-    struct arena a = {0};
+    struct arena a = {};
     if (s->unreadable) {
         return;
     }

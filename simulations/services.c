@@ -225,7 +225,7 @@ static void manifest_draw(struct world *w, uint32_t number, bool gpu, struct buf
 
 static void function_draw(struct world *w, uint32_t number, struct arena *a, struct function *out)
 {
-    struct buffer yaml = {0};
+    struct buffer yaml = {};
     const bool gpu = world_chance(w, number == 0 ? 1000 : 500) && world_has(w, FEATURE_GPUS);
     manifest_draw(w, number, gpu, &yaml);
     function_parse(w, a, out, "%.*s", (int)yaml.size, (const char *)yaml.data);

@@ -363,7 +363,7 @@ static double share_of(const double amounts[AMOUNTS], bool gpus)
 static double share_held(const struct shares *l, const struct shares_function *f, bool gpus,
                          bool with_leaving)
 {
-    double held[AMOUNTS] = {0};
+    double held[AMOUNTS] = {};
     for (const struct shares_instance *i = l->instances; i != NULL; i = i->next) {
         if (i->function == f && counts(i, with_leaving)) {
             held[AMOUNT_CPU] += i->idle_cpu ? 0 : f->request[AMOUNT_CPU];

@@ -289,7 +289,7 @@ struct status simulation_run(const struct simulation_options *options,
         return other == NULL ? status_of(STATUS_NOT_FOUND) : other->run(options, out);
     }
     TRY(feature_check(options->with, NULL));
-    struct world w = {0};
+    struct world w = {};
     world_open(&w, options);
     uint64_t start_us = world_now(&w);
     world_run(&w);

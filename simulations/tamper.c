@@ -108,8 +108,8 @@ static void answer_stale(struct scheduler *s, uint64_t peer, const struct messag
     const struct job_table *t = &core_catalog(s->core)->jobs;
     const struct job *j = jobs_find(t, m->outcome_query.invocation);
     struct message answer = {.type = MESSAGE_OUTCOME, .request = m->request};
-    struct arena a = {0};
-    struct state_job content = {.output = {0}};
+    struct arena a = {};
+    struct state_job content = {.output = {}};
     if (j == NULL) {
         answer.outcome = (struct outcome){.code = STATUS_NOT_FOUND};
     } else {
@@ -236,7 +236,7 @@ void tamper_acknowledge(struct scheduler *s, uint64_t ticket, const struct comma
 
 static void propose_again(struct scheduler *s, const struct command *c)
 {
-    struct buffer bytes = {0};
+    struct buffer bytes = {};
     struct command twin = *c;
     twin.command_spawn.invocation.low ^= UINT64_C(1) << 40;
     if (status_is_ok(command_encode(&twin, &bytes))) {
@@ -386,8 +386,8 @@ void tamper_members(const struct scheduler *s, struct core_member *members, size
 /* The frames of jobs, with a part of them changed: u32 size | protobuf. The first is the state. */
 static void forget_keys(struct parts *parts)
 {
-    struct parts changed = {0};
-    struct arena a = {0};
+    struct parts changed = {};
+    struct arena a = {};
     bool first = true;
     for (size_t i = 0; i < parts->count; i++) {
         struct reader r = reader_of(bytes_of(parts->items[i].data, parts->items[i].size));
@@ -395,7 +395,7 @@ static void forget_keys(struct parts *parts)
             struct bytes frame = reader_blob(&r, UINT32_MAX);
             struct state_job job;
             struct errmsg msg;
-            struct buffer bytes = {0};
+            struct buffer bytes = {};
             CHECK(!r.failed);
             if (!first && status_is_ok(state_job_decode(frame, &a, &job, &msg))) {
                 job.key = "";

@@ -322,7 +322,7 @@ void tree_checks_sample(struct world *w, bool applies)
         if (applies) {
             stall_check(w, &w->ledger->records[k], &w->tree_checks->watches[k]);
         } else {
-            w->tree_checks->watches[k] = (struct watch){0};
+            w->tree_checks->watches[k] = (struct watch){};
         }
     }
 }

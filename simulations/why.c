@@ -84,7 +84,7 @@ static bool node_is_closed(const struct agent *a)
 static bool node_fails(const struct agent *a, const struct function *f, const char *check,
                        bool empty)
 {
-    struct use u = {0};
+    struct use u = {};
     bool released = false; /* A GPU counts as dirty until the next heartbeat. */
     use_add(&u, f);
     for (const struct instance_run *i = a->instances; i != NULL && !empty; i = i->next) {

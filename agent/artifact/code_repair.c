@@ -57,7 +57,7 @@ static int by_name(const FTSENT **a, const FTSENT **b)
 static bool tree_hash(const char *directory, struct digest *out)
 {
     char *const paths[] = {(char *)(uintptr_t)directory, NULL};
-    struct digester d = {0};
+    struct digester d = {};
     FTS *tree = fts_open(paths, FTS_PHYSICAL | FTS_NOCHDIR, by_name);
     if (tree == NULL) {
         return false;

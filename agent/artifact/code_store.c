@@ -268,7 +268,7 @@ static void fetch_next(struct revision *r)
     }
     if (r->next == r->chunks_count && r->asked == 0 && r->storing == 0 && !r->unpacking) {
         r->unpacking = true;
-        struct status s = work_start(r, WORK_UNPACK, 0, (struct bytes){0});
+        struct status s = work_start(r, WORK_UNPACK, 0, (struct bytes){});
         if (!status_is_ok(s)) {
             fetch_fail(r, s, "out of memory");
             fetch_next(r);
@@ -282,7 +282,7 @@ static void fetch_start(struct revision *r)
     r->next = 0;
     r->unpacking = false;
     r->number = ++r->code->number_last;
-    struct status s = work_start(r, WORK_SCAN, 0, (struct bytes){0});
+    struct status s = work_start(r, WORK_SCAN, 0, (struct bytes){});
     if (!status_is_ok(s)) {
         fetch_fail(r, s, "out of memory");
         fetch_next(r);
@@ -329,7 +329,7 @@ static void verified(struct revision *r, struct work *w)
         revision_here(r);
     } else {
         fetch_give_up(r);
-        if (r->refs == 0 && status_is_ok(work_start(r, WORK_REMOVE, 0, (struct bytes){0}))) {
+        if (r->refs == 0 && status_is_ok(work_start(r, WORK_REMOVE, 0, (struct bytes){}))) {
             r->state = REVISION_REMOVING;
         }
         tell(r, space, w->msg.text);
@@ -458,7 +458,7 @@ static void budget_evict(void *data, const struct disk_item *item)
     struct revision *r = item->record;
     if (r == NULL) {
         sweep_start(data);
-    } else if (status_is_ok(work_start(r, WORK_REMOVE, 0, (struct bytes){0}))) {
+    } else if (status_is_ok(work_start(r, WORK_REMOVE, 0, (struct bytes){}))) {
         r->state = REVISION_REMOVING;
     }
 }
@@ -565,7 +565,7 @@ struct status code_store_get(struct code_store *c, const struct digest *revision
     }
     struct status s = r->chunks == NULL ? chunks_keep(r, chunks) : status_ok();
     if (status_is_ok(s) && (fresh || known)) {
-        s = work_start(r, stored ? WORK_VERIFY : WORK_SCAN, 0, (struct bytes){0});
+        s = work_start(r, stored ? WORK_VERIFY : WORK_SCAN, 0, (struct bytes){});
     }
     if (status_is_ok(s) && (fresh || known)) {
         r->verifying = stored;
@@ -598,7 +598,7 @@ struct fetch_progress code_store_progress(const struct code_store *c, const stru
 {
     const struct revision *r = revision_find(c, revision);
     if (r == NULL) {
-        return (struct fetch_progress){0};
+        return (struct fetch_progress){};
     }
     uint32_t open = r->asked + r->storing;
     uint64_t done = r->state == REVISION_FETCHING && r->next > open ? r->next - open : 0;

@@ -40,7 +40,7 @@ static void work_scan(const struct work *w)
 {
     struct revision *r = w->revision;
     struct chunk_store *store = w->code->store;
-    struct buffer chunk = {0};
+    struct buffer chunk = {};
     for (uint32_t i = 0; i < r->chunks_count; i++) {
         if (r->damaged) {
             (void)!status_is_ok(chunk_store_get(store, &r->chunks[i], &chunk, NULL));

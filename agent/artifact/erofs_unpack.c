@@ -131,7 +131,7 @@ static struct status directory_fill(struct unpacker *u, const struct erofs_inode
 
 static struct status all_unpack(struct unpacker *u)
 {
-    struct erofs_inode root = {0};
+    struct erofs_inode root = {};
     TRY(erofs_open(&u->image, u->how.image, &root, u->msg));
     u->unclaimed_bytes = u->image.bytes;
     return directory_fill(u, &root, u->how.root, 0);

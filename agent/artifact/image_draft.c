@@ -58,5 +58,5 @@ void image_draft_discard(struct image_store *s, struct digest *draft)
         i->state =
             status_is_ok(image_store_work_start(i, WORK_REMOVE, 0)) ? IMAGE_REMOVING : IMAGE_KEPT;
     }
-    *draft = (struct digest){{0}};
+    *draft = (struct digest){};
 }

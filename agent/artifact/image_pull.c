@@ -363,7 +363,7 @@ static uint64_t scheduler_rate(struct image_pull *p)
     if (!status_is_ok(lane_dial(&r.lane, p->senders.lanes, &r.target, NULL))) {
         return 0;
     }
-    struct buffer chunk = {0};
+    struct buffer chunk = {};
     uint64_t bytes = 0;
     const uint64_t begun_us = now_us();
     const struct status s = sample_read(p, &r, &chunk, &bytes);
@@ -412,7 +412,7 @@ static bool second_observe(struct image_pull *p, struct source_second *out)
 
 static void source_watch(struct image_pull *p)
 {
-    struct source_pace pace = {0};
+    struct source_pace pace = {};
     struct source_second second;
     while (!p->has_left_source && second_observe(p, &second)) {
         enum source_verdict verdict = source_pace_review(&pace, &second);

@@ -466,7 +466,7 @@ struct fetch_progress image_store_progress(const struct image_store *s, const st
 {
     const struct image *i = image_store_find(s, image);
     if (i == NULL) {
-        return (struct fetch_progress){0};
+        return (struct fetch_progress){};
     }
     struct fetch_progress progress = {.bytes = i->bytes};
     if (i->fetch != NULL) {

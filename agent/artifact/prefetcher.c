@@ -266,7 +266,7 @@ void prefetcher_take(struct prefetcher *p, uint64_t now_ms, const struct prefetc
 static void progress_update(struct order *o)
 {
     const struct prefetcher_config *config = &o->owner->config;
-    o->progress = (struct fetch_progress){0};
+    o->progress = (struct fetch_progress){};
     for (struct part *image = o->images; image < o->images + o->images_count; image++) {
         if (image->is_waiting) {
             image->progress = image_store_progress(config->images, &image->id);

@@ -122,7 +122,7 @@ static void volumes_carry(const struct vault *v, struct buffer *out)
 /* A volume that cannot be carried over has no mount point, and so counts as damaged. */
 static struct status replace(const struct vault *v, int mount_fd, struct errmsg *msg)
 {
-    struct buffer carried = {0};
+    struct buffer carried = {};
     struct carried_mount m;
     volumes_carry(v, &carried);
     struct status s = vault_discard(v->data, msg);

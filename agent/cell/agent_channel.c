@@ -45,7 +45,7 @@ static void agent_take(struct agent_channel *c, int fd)
 
 static bool peer_is_trusted(int fd)
 {
-    struct ucred peer = {0};
+    struct ucred peer = {};
     socklen_t size = sizeof peer;
     return getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 &&
            (peer.uid == getuid() || peer.uid == 0);

@@ -66,7 +66,7 @@ static bool file_has(int folder_fd, const struct secret_entry *e)
 static struct status file_put(int folder_fd, const struct secret_entry *e, mode_t mode,
                               struct errmsg *msg)
 {
-    AUTO_DRAFT struct file_draft d = {0};
+    AUTO_DRAFT struct file_draft d = {};
     (void)unlinkat(folder_fd, NEW_FILE, 0);
     if (file_draft_open(&d, folder_fd, e->name.text, NEW_FILE, 0400) && fchmod(d.fd, mode) == 0 &&
         file_draft_commit(&d, e->value, FILE_UNSYNCED)) {
@@ -236,7 +236,7 @@ static struct status update(struct cell_secrets *s, const struct secret_set *set
                                e->variable);
         }
     }
-    struct buffer now = {0};
+    struct buffer now = {};
     const struct status parsed = secret_set_variables(set, &now, msg);
     const bool same =
         bytes_equal(bytes_of(now.data, now.size), bytes_of(s->variables.data, s->variables.size));
@@ -248,7 +248,7 @@ static struct status update(struct cell_secrets *s, const struct secret_set *set
 
 struct cell_event cell_secrets_update(void *data, int fd)
 {
-    struct buffer text = {0};
+    struct buffer text = {};
     struct secret_set set = {.index = 0};
     struct errmsg msg = {""};
     struct status status = secret_set_read(fd, &text, &set, &msg);

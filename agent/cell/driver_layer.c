@@ -286,7 +286,7 @@ static struct status cache_write(struct writer *w, struct bytes cache)
 static struct status cache_put(struct writer *w)
 {
     const struct loader_libraries added = {CELL_DRIVER_LIBRARIES, w->libraries, w->libraries_count};
-    struct buffer old = {0}, cache = {0};
+    struct buffer old = {}, cache = {};
     cache_read(w, &old);
     struct status s = loader_cache_add(bytes_of(old.data, old.size), added, &cache);
     if (status_is_ok(s)) {

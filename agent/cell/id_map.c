@@ -84,7 +84,7 @@ struct id_map id_map_of_image(uint32_t first_id, uint32_t own, uint32_t shared)
 
 struct id_map id_map_of_owner(uint32_t owner, uint32_t id)
 {
-    return map_of_swaps((struct swap){owner, id, 1}, (struct swap){0}, UINT32_MAX);
+    return map_of_swaps((struct swap){owner, id, 1}, (struct swap){}, UINT32_MAX);
 }
 
 struct id_map id_map_of_users(uint32_t owner, uint32_t first_id, uint32_t user)

@@ -197,7 +197,7 @@ static struct status netns_enter(const struct cell_spec *spec, bool *entered, st
 static void end_child(pid_t pid, int pidfd)
 {
     (void)kill(pid, SIGKILL); /* Ours and not yet reaped: the number is its own. */
-    (void)waitid(P_PIDFD, (id_t)pidfd, &(siginfo_t){0}, WEXITED);
+    (void)waitid(P_PIDFD, (id_t)pidfd, &(siginfo_t){}, WEXITED);
     (void)close(pidfd);
 }
 
@@ -777,5 +777,5 @@ void launch_end(struct launched *l)
     cleanup_close(&l->log_fd);
     cleanup_close(&l->order_fd);
     plan_close(&l->plan);
-    *l = (struct launched){0};
+    *l = (struct launched){};
 }

@@ -224,7 +224,7 @@ static struct status cell_run(struct cell *c, struct errmsg *msg)
     if (!status_is_ok(watched)) {
         (void)syscall(SYS_pidfd_send_signal, s.cell.pidfd, SIGKILL, NULL, 0);
     }
-    c->launched = (struct launched){0}; /* The supervisor's. */
+    c->launched = (struct launched){}; /* The supervisor's. */
     supervisor_run(&s);
     c->event = s.event;
     return watched;
@@ -242,7 +242,7 @@ static void setup_failed(struct cell *c, struct status s, const struct errmsg *m
 static void cell_end(struct cell *c)
 {
     struct errmsg msg = {""};
-    struct buffer json = {0};
+    struct buffer json = {};
     c->event.kind = CELL_EVENT_EXITED;
     launch_end(&c->launched);
     confine_wake(c->kept);

@@ -676,5 +676,5 @@ void plan_close(struct plan *p)
     if (p->steps != NULL) {
         (void)munmap(p->steps, MEMORY_BYTES);
     }
-    *p = (struct plan){0};
+    *p = (struct plan){};
 }

@@ -11,7 +11,7 @@ enum { LENT = CAP_CHECKPOINT_RESTORE };
 int restorer_rights_reserve(void)
 {
     struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
-    struct __user_cap_data_struct sets[2] = {{0}};
+    struct __user_cap_data_struct sets[2] = {};
     if (syscall(SYS_capget, &header, sets) != 0) {
         return errno;
     }

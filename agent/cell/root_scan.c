@@ -393,5 +393,5 @@ void root_scan_close(struct root_scan *s)
         entry_close(&s->entries[i]);
     }
     mem_free(s->entries);
-    *s = (struct root_scan){0};
+    *s = (struct root_scan){};
 }

@@ -170,7 +170,7 @@ static struct status file_mount(int directory, int file, bool is_new, struct err
 /* The caller closes the file. */
 static int file_create(int directory)
 {
-    AUTO_DRAFT struct file_draft draft = {0};
+    AUTO_DRAFT struct file_draft draft = {};
     (void)unlinkat(directory, DRAFT, 0);
     const bool made =
         file_draft_open(&draft, directory, SHARED_DISK, DRAFT, 0600) &&

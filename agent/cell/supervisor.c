@@ -286,7 +286,7 @@ static void say_end(struct supervisor *s, const siginfo_t *info)
 
 static void on_end(struct supervisor *s)
 {
-    siginfo_t info = {0};
+    siginfo_t info = {};
     if (waitid(P_PIDFD, (id_t)s->cell.pidfd, &info, WEXITED | WNOHANG) != 0 || info.si_pid == 0) {
         return;
     }
@@ -310,7 +310,7 @@ static void on_end(struct supervisor *s)
 /* Without its sentry the cell could do nothing more: it ends. */
 static void on_sentry_end(struct supervisor *s)
 {
-    siginfo_t info = {0};
+    siginfo_t info = {};
     if (waitid(P_PIDFD, (id_t)s->cell.sentry_pidfd, &info, WEXITED | WNOHANG) != 0 ||
         info.si_pid == 0) {
         return;
@@ -343,7 +343,7 @@ static void sentry_end(struct supervisor *s)
 {
     if (s->cell.sentry_pidfd >= 0) {
         (void)kill(s->cell.sentry_pid, SIGKILL); /* Ours and not yet reaped. */
-        (void)waitid(P_PIDFD, (id_t)s->cell.sentry_pidfd, &(siginfo_t){0}, WEXITED);
+        (void)waitid(P_PIDFD, (id_t)s->cell.sentry_pidfd, &(siginfo_t){}, WEXITED);
         cleanup_close(&s->cell.sentry_pidfd);
         s->cell.sentry_pidfd = -1;
     }

@@ -60,7 +60,7 @@ static DIR *entry_add(DIR *parent, const char *name, struct volume_size *size)
 
 static struct volume_size volume_measure(DIR *space, const char *volume)
 {
-    struct volume_size size = {0};
+    struct volume_size size = {};
     DIR *levels[LEVELS_MAX];
     levels[0] = entry_add(space, volume, &size);
     size.is_directory = levels[0] != NULL;
@@ -111,7 +111,7 @@ static void namespace_measure(DIR *root, const char *space, struct cell_volume_s
 
 int volume_sizes_report(const char *root, int report_fd)
 {
-    struct cell_volume_sizes sizes = {0};
+    struct cell_volume_sizes sizes = {};
     DIR *dir = opendir(root);
     if (dir == NULL) {
         return errno;

@@ -115,7 +115,7 @@ static bool space_find(int fd, struct cell_directory *out)
 
 int volume_directory_check(const char *path, int report_fd)
 {
-    struct cell_directory found = {0};
+    struct cell_directory found = {};
     struct errmsg why = {.text = ""};
     const char *marker = getenv(CELL_MARKER_VARIABLE);
     if (!status_is_ok(shared_disk_order_obey(path, marker, &found.bound_bytes, &why))) {
@@ -135,7 +135,7 @@ int volume_directory_check(const char *path, int report_fd)
 static struct status mount_verify(const struct cell_mount *m, const char *path, int source,
                                   struct errmsg *msg)
 {
-    struct cell_directory found = {0};
+    struct cell_directory found = {};
     const bool answers = source >= 0 && ((m->volume & CELL_VOLUME_NAMESPACE) != 0
                                              ? shared_root_find(source, path, &found)
                                              : mount_find(source, path, &found));

@@ -31,8 +31,8 @@ static void log_keep(struct check_cell *c)
 {
     char path[PATH_MAX];
     bool alive;
-    struct logring ring = {0};
-    struct buffer text = {0};
+    struct logring ring = {};
+    struct buffer text = {};
     if (!status_is_ok(instance_table_log(c->table, c->id, path, sizeof path, &alive)) ||
         !status_is_ok(logring_open(&ring, path, NULL))) {
         return;

@@ -326,7 +326,7 @@ static void devices_check(struct host_rig *rig, const struct gpu_inventory *all,
 /* Whether the PCI bus has a display controller (class 03) of NVIDIA (vendor 10DE). */
 static bool has_card(void)
 {
-    glob_t found = {0};
+    glob_t found = {};
     bool has = false;
     (void)glob("/sys/bus/pci/devices/*/modalias", 0, NULL, &found);
     for (size_t i = 0; i < found.gl_pathc && !has; i++) {
@@ -387,7 +387,7 @@ json_t *host_gpus_check(struct host_rig *rig, struct host_abilities can)
     static const struct gpu_inventory silent = {.state = GPU_STATE_SILENT,
                                                 .why = "NVML does not answer"};
     const struct gpu_inventory *first = reading_get(rig);
-    struct arena arena = {0};
+    struct arena arena = {};
     struct gpu_inventory all;
     CHECK(status_is_ok(gpu_inventory_copy(&arena, first != NULL ? first : &silent, &all)));
     driver_report(rig, &all);

@@ -259,7 +259,7 @@ void core_invoke(struct agent_core *c, uint64_t now_us, uint64_t from, const str
     struct invoke filled = *i;
     filled.timeout_ms = core_instance_timeout_ms(to, i->timeout_ms);
     filled.key = from != c->leader; /* The environment notes that the call is routed. */
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     s = a->lease_us != 0 && !status_is_ok(core_lease_pass(c, to))
             ? status_fail(&msg, STATUS_UNAVAILABLE, "the attempt's lease cannot be written")
             : c->env.invoke(c->env.data, &filled, &msg);
@@ -469,11 +469,11 @@ static void attempt_end(struct agent_core *c, uint64_t now_us, struct core_attem
         r->code = (uint32_t)a->verdict;
         r->message = verdict;
         r->hold_end = a->hold_end;
-        r->output = (struct bytes){0};
+        r->output = (struct bytes){};
         r->upload_bytes = 0;
     }
     struct buffer exit_output = a->exit_output;
-    a->exit_output = (struct buffer){0};
+    a->exit_output = (struct buffer){};
     if (a->hold_end == HOLD_END_EXIT) { /* Schedulers store only the output of a success. */
         r->code = STATUS_OK;
         r->exit_code = a->exit_code;

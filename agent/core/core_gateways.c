@@ -107,7 +107,7 @@ static void resume(struct agent_core *c, uint64_t now_us, uint64_t gateway, cons
 {
     struct core_attempt *a = core_attempt_find(c, v->invocation, v->attempt);
     const struct stream_handover h =
-        v->streamed_count > 0 ? v->streamed[0] : (struct stream_handover){0};
+        v->streamed_count > 0 ? v->streamed[0] : (struct stream_handover){};
     const bool runs = a != NULL && a->routed && a->verdict == STATUS_OK;
     if (!(runs && core_stream_resume(c, now_us, a, gateway, &h)) &&
         !core_held_resume(c, v, gateway)) {

@@ -276,7 +276,7 @@ void core_start(struct agent_core *c, uint64_t now_us, const struct start *s)
         .gpu_share_millis = s->spec->gpu_share_millis,
         .hold = s->hold,
     };
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     struct status status = core_gpus_check(c, s, &msg);
     if (status_is_ok(status) && s->disk_shared) {
         status = share_check(c, s->spec, &msg);

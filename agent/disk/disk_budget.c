@@ -488,7 +488,7 @@ static struct disk_report report_of(const struct disk_budget *b, const struct ce
 {
     const struct disk *d = &c->disks[STORED_CODE];
     const bool full = headroom_of(d) < 0;
-    uint64_t bytes[STORED_KINDS] = {0};
+    uint64_t bytes[STORED_KINDS] = {};
     for (const struct disk *other = c->disks; other < c->disks + STORED_KINDS && !full; other++) {
         d = other->kinds != 0 && above_alert(other) < above_alert(d) ? other : d;
     }

@@ -70,7 +70,7 @@ static int on_attribute(const struct nlattr *a, void *arg)
 /* nest may be NULL. */
 static struct attributes all_in(const struct nlattr *nest)
 {
-    struct attributes all = {0};
+    struct attributes all = {};
     if (nest != NULL) {
         (void)mnl_attr_parse_nested(nest, on_attribute, &all);
     }
@@ -133,7 +133,7 @@ static int on_entry(const struct nlmsghdr *entry, void *arg)
 {
     static const uint16_t types[] = {CTA_TUPLE_ORIG, CTA_ID, CTA_ZONE};
     const struct forgetting *f = arg;
-    struct attributes all = {0};
+    struct attributes all = {};
     struct request q;
     (void)mnl_attr_parse(entry, sizeof(struct nfgenmsg), on_attribute, &all);
     if (!goes(f, &all)) {

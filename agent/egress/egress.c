@@ -379,7 +379,7 @@ static void changes_await(struct egress *e)
 static void table_follow(struct egress *e)
 {
     int fd;
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     e->has_table = true;
     if (e->listens) {
         return;

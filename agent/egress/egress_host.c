@@ -211,7 +211,7 @@ struct status egress_rules_make(struct egress_host *h, const char *id,
                                 const struct egress_cell *cell, struct errmsg *msg)
 {
     char path[EGRESS_PATH_BYTES_MAX];
-    struct buffer text = {0};
+    struct buffer text = {};
     const struct egress_table t = table_of(h);
     struct status made = egress_cell_text(&t, cell, &text);
     egress_path_of(h, id, ".nft", path);
@@ -236,7 +236,7 @@ void egress_leaving_set(struct egress_host *h, const char *id)
 struct status egress_pair_rules_remove(struct egress_host *h, const struct egress_place *place,
                                        struct errmsg *msg)
 {
-    struct buffer text = {0};
+    struct buffer text = {};
     (void)pthread_mutex_lock(&h->lock);
     struct status s = change(h, &text, egress_cell_remove_text(h->table, place, &text), msg);
     if (s.code == STATUS_IO) {
@@ -261,7 +261,7 @@ static void forgotten(struct status s, const struct errmsg *msg)
  * whole node's. Its network goes all the same when this fails. */
 void egress_connections_forget(const struct ip_range *cell)
 {
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     forgotten(conntrack_forget(cell, &msg), &msg);
 }
 
@@ -349,8 +349,8 @@ uint64_t egress_host_ports_load(struct egress_host *h)
     char path[EGRESS_PATH_BYTES_MAX];
     egress_path_of(h, OPEN_PORTS_FILE, "", path);
     AUTO_CLOSE int fd = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
-    struct buffer text = {0};
-    struct bytes loaded = {0};
+    struct buffer text = {};
+    struct bytes loaded = {};
     if (fd >= 0 && file_read_all(fd, OPEN_PORTS_BYTES_MAX, &text) &&
         status_is_ok(open_ports_parse(bytes_of(text.data, text.size), &h->open, NULL))) {
         loaded = bytes_of(text.data, text.size);
@@ -364,7 +364,7 @@ uint64_t egress_host_ports_load(struct egress_host *h)
 static void ports_store(const struct egress_host *h, struct bytes text)
 {
     char path[EGRESS_PATH_BYTES_MAX];
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     egress_path_of(h, OPEN_PORTS_FILE, "", path);
     if (!status_is_ok(file_replace(path, 0600, text, &msg))) {
         (void)unlink(path);
@@ -429,7 +429,7 @@ struct status egress_host_listen(struct egress_host *h, int *fd, struct errmsg *
  * others have done. */
 static struct nft_changes changes_take(struct egress_host *h)
 {
-    struct nft_changes c = {0};
+    struct nft_changes c = {};
     if (h->watch != NULL) {
         c = nft_watch_take(h->watch);
     }
@@ -508,7 +508,7 @@ static struct status table_remove(const struct egress_host *h, const char *table
 {
     char path[EGRESS_PATH_BYTES_MAX];
     TRY(pairs_exist() ? status_ok() : forwarding_links_off(msg));
-    struct buffer text = {0};
+    struct buffer text = {};
     struct status s = apply(&text, egress_table_remove_text(table, &text), msg);
     buffer_close(&text);
     TRY(s);
@@ -519,7 +519,7 @@ static struct status table_remove(const struct egress_host *h, const char *table
 
 void egress_host_end(struct egress_host *h)
 {
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     char path[EGRESS_PATH_BYTES_MAX];
     if (networks_count(h) > 0) {
         return;
@@ -572,7 +572,7 @@ static void clear_one(void *arg, const char *id)
 
 struct status egress_host_clear(const char *data, struct errmsg *msg)
 {
-    struct egress_host h = {0};
+    struct egress_host h = {};
     char path[EGRESS_PATH_BYTES_MAX];
     char table[EGRESS_TABLE_BYTES] = "";
     (void)snprintf(h.folder, sizeof h.folder, "%s/netns", data);
@@ -595,12 +595,12 @@ static struct status probe_inside(void *arg, struct errmsg *msg)
     struct rtnl *r;
     TRY(egress_rule_parse("192.0.2.1/32:443/tcp", &cell.rules[0], msg));
     const struct egress_table t = table_of(h);
-    struct buffer table = {0};
+    struct buffer table = {};
     struct status s = apply(&table, egress_table_text(&t, &table), msg);
     buffer_close(&table);
     TRY(s);
     egress_place_of(h->network, 0, &cell.place);
-    struct buffer text = {0};
+    struct buffer text = {};
     s = apply(&text, egress_cell_text(&t, &cell, &text), msg);
     buffer_close(&text);
     TRY(s);

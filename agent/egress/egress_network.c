@@ -53,7 +53,7 @@ bool egress_cell_find(const struct egress_host *h, const char *id, struct egress
     char path[EGRESS_PATH_BYTES_MAX];
     char text[RULES_BYTES_MAX];
     struct egress_cell cell = {.place = {.cell6 = {.v6 = true}}};
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     egress_path_of(h, id, "", path);
     if (!status_is_ok(egress_address_find(path, &cell.place.cell4))) {
         return false;

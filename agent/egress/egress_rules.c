@@ -569,7 +569,7 @@ static void read_line(const char *line, struct egress_cell *out)
     if (strncmp(line, SPACE_START, strlen(SPACE_START)) == 0) {
         const char *space = line + strlen(SPACE_START);
         if (!status_is_ok(name_parse("the namespace", space, strlen(space), &out->space, NULL))) {
-            out->space = (struct name){0};
+            out->space = (struct name){};
         }
         return;
     }

@@ -122,7 +122,7 @@ struct nft_changes nft_watch_take(struct nft_watch *w)
         struct nlmsghdr head;
         char bytes[ANSWER_BYTES];
     } answer;
-    w->changes = (struct nft_changes){0};
+    w->changes = (struct nft_changes){};
     (void)prctl(PR_GET_NAME, w->own);
     for (;;) {
         ssize_t n = mnl_socket_recvfrom(w->socket, &answer, sizeof answer);

@@ -26,7 +26,7 @@ static int look_up(const char *address, struct addrinfo **found)
 void shield_look_up(char *const *addresses, size_t count, struct shield_found *out)
 {
     CHECK(count <= SHIELD_MAX);
-    *out = (struct shield_found){0};
+    *out = (struct shield_found){};
     for (size_t i = 0; i < count; i++) {
         struct addrinfo *found = NULL;
         out->errors[i] = look_up(addresses[i], &found);
@@ -102,7 +102,7 @@ struct status shield_next(const struct shield *before, char *const *addresses, s
                           const struct shield_found *found, struct shield *out, struct errmsg *msg)
 {
     struct status known = status_ok();
-    struct shield now = {0};
+    struct shield now = {};
     for (size_t i = 0; i < found->count; i++) {
         range_put(&now, name_hash(addresses[found->names[i]]), &found->ranges[i]);
     }

@@ -25,7 +25,7 @@ static struct status request_serve(struct peer_lanes *p, struct lane *l, struct 
 
 static void serve(void *data, struct lane *l)
 {
-    struct buffer scratch = {0};
+    struct buffer scratch = {};
     struct status s = status_ok();
     while (status_is_ok(s)) {
         s = request_serve(data, l, &scratch);

@@ -216,8 +216,8 @@ static struct status manifest_receive(const struct snapshot_pull *pull, struct l
 static struct status fetch_replace(struct snapshot_pull *pull, struct lane *l,
                                    struct snapshot_fetch **fetch, struct errmsg *msg)
 {
-    struct buffer piece = {0};
-    struct buffer manifest = {0};
+    struct buffer piece = {};
+    struct buffer manifest = {};
     struct snapshot_fetch *fresh = NULL;
     struct status s = manifest_receive(pull, l, &piece, &manifest, msg);
     if (status_is_ok(s)) {

@@ -332,8 +332,8 @@ static struct status edits_get(const struct agent_gpus *g, const struct text *gp
     const struct gpu_inventory *i = gpu_inventory(g->gpu);
     struct gpu_wanted wanted[GPUS_MAX];
     struct index_text indexes[GPUS_MAX];
-    struct errmsg skipped = {{0}};
-    *out = (struct gpu_edits){0};
+    struct errmsg skipped = {};
+    *out = (struct gpu_edits){};
     for (size_t k = 0; k < count && k < GPUS_MAX; k++) {
         const struct gpu_report *r = gpu_report_find(i, gpus[k].text);
         if (r == NULL) {
@@ -353,7 +353,7 @@ static struct status edits_get(const struct agent_gpus *g, const struct text *gp
 struct status agent_gpus_inject(const struct agent_gpus *g, const struct start *s,
                                 struct gpu_edits *out, struct errmsg *msg)
 {
-    *out = (struct gpu_edits){0};
+    *out = (struct gpu_edits){};
     if (s->gpus_count == 0 || gpu_inventory(g->gpu)->state == GPU_STATE_SIMULATED) {
         return status_ok();
     }
@@ -372,7 +372,7 @@ void agent_gpus_libcuda(const struct agent_gpus *g, const struct text *gpus, siz
                         char *out, size_t size)
 {
     struct gpu_edits found;
-    struct errmsg ignored = {{0}};
+    struct errmsg ignored = {};
     const bool known = status_is_ok(edits_get(g, gpus, count, &found, &ignored));
     (void)snprintf(out, size, "%s",
                    known && found.libcuda != NULL ? found.libcuda : "libcuda.so.1");

@@ -38,7 +38,7 @@ static struct status text_read(const char *path, struct buffer *out, struct errm
 
 static struct status file_load(const char *path, struct cdi_files *files, struct errmsg *msg)
 {
-    struct buffer text = {0};
+    struct buffer text = {};
     struct cdi_spec spec;
     struct status s = text_read(path, &text, msg);
     if (status_is_ok(s)) {
@@ -64,7 +64,7 @@ static void folder_load(const char *folder, struct cdi_files *files, struct errm
     int count = scandir(folder, &names, is_cdi, alphasort);
     for (int k = 0; k < count; k++) {
         char path[CDI_TEXT_BYTES_MAX + NAME_MAX + 2];
-        struct errmsg msg = {{0}};
+        struct errmsg msg = {};
         (void)snprintf(path, sizeof path, "%.*s/%s", CDI_TEXT_BYTES_MAX, folder, names[k]->d_name);
         if (!status_is_ok(file_load(path, files, &msg)) && broken->text[0] == '\0') {
             *broken = msg;

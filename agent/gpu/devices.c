@@ -100,7 +100,7 @@ static struct gpu_errors *errors_of(struct devices *d, const char *uuid, bool ma
         at++;
     }
     struct gpu_errors *e = &d->errors[at];
-    *e = (struct gpu_errors){0};
+    *e = (struct gpu_errors){};
     (void)snprintf(e->uuid, sizeof e->uuid, "%s", uuid);
     return e;
 }
@@ -177,7 +177,7 @@ static void text_take(char out[GPU_TEXT_BYTES + 1], const char text[static NVML_
 static void names_read(struct nvml *n, struct nvml_device *h, struct gpu_device *g)
 {
     char text[NVML_TEXT_BYTES + 1] = "";
-    struct nvml_pci pci = {0};
+    struct nvml_pci pci = {};
     if (told(g, NVML(n, uuid, h, text, NVML_TEXT_BYTES))) {
         text_take(g->uuid, text);
     }
@@ -196,7 +196,7 @@ static void names_read(struct nvml *n, struct nvml_device *h, struct gpu_device 
 static void memory_read(struct nvml *n, struct nvml_device *h, struct gpu_device *g)
 {
     struct nvml_memory_v2 v2 = {.version = NVML_MEMORY_V2};
-    struct nvml_memory v1 = {0};
+    struct nvml_memory v1 = {};
     if (told(g, NVML(n, memory_v2, h, &v2))) {
         v1.total = v2.total;
         v1.used = v2.used;
@@ -265,7 +265,7 @@ static void gauge_take(struct gpu_device *g, int code, uint32_t known, unsigned 
 static void gauges_read(struct nvml *n, struct nvml_device *h, struct gpu_device *g)
 {
     struct gpu_report *r = &g->report;
-    struct nvml_utilization busy = {0};
+    struct nvml_utilization busy = {};
     unsigned value = 0;
     int code = NVML(n, utilization, h, &busy);
     gauge_take(g, code, GPU_KNOWS_BUSY, busy.gpu, 100, &r->busy_percent);
@@ -358,7 +358,7 @@ static void profile_read(struct nvml *n, struct nvml_device *h, struct gpu_devic
 {
     static const char mark[] = " MIG ";
     char *at = strstr(g->model, mark);
-    struct nvml_attributes a = {0};
+    struct nvml_attributes a = {};
     if (at != NULL) {
         (void)snprintf(g->profile, sizeof g->profile, "%s", at + sizeof mark - 1);
         *at = '\0';
@@ -523,7 +523,7 @@ static void listen_begin(struct devices *d)
 
 struct status devices_begin(struct devices *d, const char *path, struct gpu_snapshot *s)
 {
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     *s = (struct gpu_snapshot){.state = GPU_STATE_NONE};
     struct status status = nvml_open(&d->nvml, path, &msg);
     if (!status_is_ok(status)) {

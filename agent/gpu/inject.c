@@ -298,7 +298,7 @@ struct status gpu_inject(const struct gpu_sources *sources, const struct gpu_wan
 void gpu_edits_close(struct gpu_edits *e)
 {
     arena_close(&e->arena);
-    *e = (struct gpu_edits){0};
+    *e = (struct gpu_edits){};
 }
 
 uint64_t gpu_sources_stamp(const struct gpu_sources *sources)

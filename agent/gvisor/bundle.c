@@ -378,7 +378,7 @@ static struct status account_put(int root_fd, int image_fd, const char *path, co
                                  struct config *c, struct errmsg *msg)
 {
     const char *copy = strrchr(path, '/') + 1;
-    struct buffer text = {0};
+    struct buffer text = {};
     const bool needs_copy =
         can_cover(image_fd, path) &&
         status_is_ok(accounts_complete(image_fd, path, CELL_INSIDE_UID, line, &text, NULL)) &&

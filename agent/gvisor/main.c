@@ -158,7 +158,7 @@ static void setup_failed(struct instance *i, struct status s, const struct errms
 static void instance_end(struct instance *i)
 {
     struct errmsg msg = {""};
-    struct buffer json = {0};
+    struct buffer json = {};
     i->event.kind = CELL_EVENT_EXITED;
     if (!cgroup_close(&i->cgroup)) {
         (void)fprintf(stderr, "skep-gvisor: cannot remove the cgroup\n");

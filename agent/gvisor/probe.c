@@ -37,8 +37,8 @@ static struct status try_run(const struct cell_spec *spec, bool brief, struct er
     AUTO_CLOSE int ours = pair[0];
     (void)ours; /* Kept open: the other end would see its end. */
     AUTO_CLOSE int theirs = pair[1];
-    struct cgroup cgroup = {0};
-    struct logring ring = {0};
+    struct cgroup cgroup = {};
+    struct logring ring = {};
     struct logmask none = {.count = 0};
     struct watch w = {.spec = spec, .cgroup = &cgroup, .oom_fd = -1, .signal_fd = -1};
     TRY(logring_create(&ring, AT_FDCWD, "log", PROBE_LOG_BYTES, NULL, msg));

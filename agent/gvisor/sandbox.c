@@ -354,7 +354,7 @@ static struct status start(const struct command *c, struct ends *e, int channel_
     }
     if (!status_is_ok(s)) {
         (void)kill(pid, SIGKILL); /* Ours and not yet reaped: the number is its own. */
-        (void)waitid(P_PIDFD, (id_t)pidfd, &(siginfo_t){0}, WEXITED);
+        (void)waitid(P_PIDFD, (id_t)pidfd, &(siginfo_t){}, WEXITED);
         (void)close(pidfd);
         return s;
     }

@@ -84,7 +84,7 @@ static void listener_take(struct set_id_gate *g)
 
 void set_id_gate_serve(struct set_id_gate *g, short events)
 {
-    struct seccomp_notif call = {0};
+    struct seccomp_notif call = {};
     if (!g->listens) {
         listener_take(g);
     } else if ((events & POLLHUP) != 0) {

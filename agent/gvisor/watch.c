@@ -309,7 +309,7 @@ static void say_end(struct watch *w, const siginfo_t *info)
 
 static void on_end(struct watch *w)
 {
-    siginfo_t info = {0};
+    siginfo_t info = {};
     if (waitid(P_PIDFD, (id_t)w->sandbox.pidfd, &info, WEXITED | WNOHANG) != 0 ||
         info.si_pid == 0) {
         return;

@@ -51,7 +51,7 @@ static void files_read(const char *folder, const char *names,
                        void (*take)(char *line, struct apt_settings *out), struct apt_settings *out)
 {
     char pattern[PATH_MAX], line[APT_SETTINGS_BYTES];
-    glob_t found = {0};
+    glob_t found = {};
     (void)snprintf(pattern, sizeof pattern, "%s/%s", folder, names);
     (void)glob(pattern, GLOB_BRACE, NULL, &found);
     for (size_t i = 0; i < found.gl_pathc; i++) {

@@ -146,7 +146,7 @@ void attempt_file_close(struct attempt_file *f)
         (void)munmap(f->file, f->bytes);
     }
     mem_free(f->free);
-    *f = (struct attempt_file){0};
+    *f = (struct attempt_file){};
 }
 
 struct status attempt_file_put(struct attempt_file *f, struct id128 invocation, uint32_t attempt,

@@ -73,7 +73,7 @@ bool cpu_demand_read(const char *proc, int supervisor, int runner, struct cpu_de
 {
     struct processes p = {.pids = {runner}, .count = 1};
     process_add(&p, supervisor);
-    *out = (struct cpu_demand){0};
+    *out = (struct cpu_demand){};
     for (size_t k = 0; k < p.count; k++) {
         if (!demand_add(out, proc, p.pids[k]) && p.pids[k] == runner) {
             return false;

@@ -111,7 +111,7 @@ static void maybe_answered(struct gvisor *g)
         answer_take(g);
         uv_close((uv_handle_t *)&g->deadline, on_handle_closed);
     }
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     if (!status_is_ok(package_remove(g->folder, &msg))) {
         LOG_WARN("cannot remove a probe's directory", LOG_STR("why", msg.text));
     }
@@ -157,7 +157,7 @@ static void on_deadline(uv_timer_t *timer)
 static bool folder_set(struct gvisor *g, const char *data)
 {
     char full[PATH_MAX];
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     if (realpath(data, full) == NULL ||
         (size_t)snprintf(g->folder, sizeof g->folder, "%s/gvisor-probe", full) >=
             sizeof g->folder) {

@@ -77,8 +77,8 @@ static struct bytes reason_line(const struct buffer *text)
 static const char *last_words(const struct instance *i, char *out, size_t size)
 {
     char path[INSTANCE_PATH_BYTES_MAX + 8];
-    struct logring ring = {0};
-    struct buffer text = {0};
+    struct logring ring = {};
+    struct buffer text = {};
     uint64_t missed = 0;
     (void)snprintf(path, sizeof path, "%s/log", i->folder);
     if (!status_is_ok(logring_open(&ring, path, NULL))) {
@@ -118,7 +118,7 @@ static const char *last_words(const struct instance *i, char *out, size_t size)
 static bool may_quote(const struct instance *i)
 {
     char path[INSTANCE_PATH_BYTES_MAX + 8];
-    struct logring ring = {0};
+    struct logring ring = {};
     (void)snprintf(path, sizeof path, "%s/log", i->folder);
     const bool may =
         status_is_ok(logring_open(&ring, path, NULL)) && !log_class_is_phi(&ring, path);
@@ -223,7 +223,7 @@ static void hello_take(struct instance *i, int fd)
         (void)close(fd);
         return;
     }
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     instance_spans_open(i);
     if (!status_is_ok(instance_channel_open(i, fd, &msg))) {
         (void)close(fd);
@@ -240,7 +240,7 @@ bool instance_cell_read(struct instance *i)
 {
     for (;;) {
         struct cell_message m;
-        struct errmsg msg = {{0}};
+        struct errmsg msg = {};
         struct status s = cell_client_next(&i->client, &m, &msg);
         if (!status_is_ok(s)) {
             LOG_WARN("invalid message from a cell", LOG_STR("why", msg.text));
@@ -304,7 +304,7 @@ void instance_on_end_timer(uv_timer_t *timer)
 bool instance_cgroup_sweep(const char *cgroup, int ms_max)
 {
     struct cgroup_mounts mounts;
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     if (cgroup[0] == '\0' || !status_is_ok(cgroup_mounts_find(&mounts, &msg))) {
         return true;
     }
@@ -356,7 +356,7 @@ static void on_process(uv_poll_t *poll, int status, int events)
     }
     i->process_gone = true;
     if (!i->exit_known) {
-        struct errmsg msg = {{0}};
+        struct errmsg msg = {};
         i->exit_known = status_is_ok(cell_exit_read(i->folder, &i->exit, &msg));
         if (i->exit_known) {
             exit_tell(i, &i->exit);
@@ -448,7 +448,7 @@ struct status instance_launch(struct instance *i, struct errmsg *msg)
     instance_secrets_close(i);
     i->process = process;
     i->pidfd = process.pidfd;
-    struct errmsg why = {{0}};
+    struct errmsg why = {};
     if (!status_is_ok(watch(i, &why))) {
         /* The process is there: it is ended as any other, and its end is seen by whoever
          * settles. */

@@ -5,7 +5,7 @@
 
 static struct status answer_send(struct instance *i, const struct runner_answer *a)
 {
-    struct buffer data = {0};
+    struct buffer data = {};
     struct runner_frame frame;
     bool queued;
     struct status s = runner_answer_encode(a, &data, &frame);

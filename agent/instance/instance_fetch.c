@@ -60,6 +60,6 @@ void instance_fetch_came(struct instance *i)
 {
     if (!i->own && !i->code_waiting && !i->image_waiting) {
         i->fetch_us = instance_now_us() - i->begun_us;
-        tell(i, (struct fetch_progress){0});
+        tell(i, (struct fetch_progress){});
     }
 }

@@ -897,7 +897,7 @@ static struct status spec_write(struct spec_parts *p, const struct start *s,
         .python = python_of(s->spec, place, python),
         .has_calls = serves_calls(s),
     };
-    struct runner_args args = {0};
+    struct runner_args args = {};
     TRY(runner_args_make(&recipe, &args, msg));
     /* runsc has a restorer of its own, and wants to hear what the sandbox ran. */
     bool by_us = place->restore && p->spec.runsc[0] == '\0';

@@ -47,7 +47,7 @@ struct status instance_folder_make(const char *path, bool fresh, struct errmsg *
 /* Their end is when they were written to last (instance_folder_remove). */
 static bool log_is_due(const struct instance_table *t, const char *path, uint64_t now_ms)
 {
-    struct logring ring = {0};
+    struct logring ring = {};
     const uint64_t ended_ms = ended_log_time_ms(path);
     if (ended_ms == 0) {
         return false;
@@ -111,7 +111,7 @@ struct folder_work {
 
 static void folder_remove(const char *folder)
 {
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     if (!status_is_ok(package_remove(folder, &msg))) {
         LOG_WARN("cannot remove an instance's directory", LOG_STR("why", msg.text));
     }

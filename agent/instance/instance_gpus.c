@@ -27,7 +27,7 @@ bool instance_gpus_fit(struct instance *i)
     const struct instance_table *t = i->table;
     const struct start *s = &i->start;
     const char *made = s->gpus_count > 0 ? snapshots_gpus(t->config.snapshots, &s->revision) : NULL;
-    struct errmsg why = {{0}};
+    struct errmsg why = {};
     if (made == NULL) {
         return true; /* It needs none, or hears below that there is no snapshot. */
     }
@@ -168,7 +168,7 @@ void instance_gpus_resume(struct instance *i)
     char from[GPU_TEXT_BYTES];
     char pairs[PARKED_GPUS_MAX][PAIR_BYTES];
     char *args[ARGS_MAX] = {(char *)(uintptr_t)c->gpu_program, "resume", library, pid};
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     if (!i->gpus_warm || i->runner_pid == 0) {
         return;
     }

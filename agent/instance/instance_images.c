@@ -260,7 +260,7 @@ struct status instance_images_place(struct instance *i, const struct function_sp
 
 struct fetch_progress instance_images_progress(struct instance *i)
 {
-    struct fetch_progress all = {0};
+    struct fetch_progress all = {};
     for (size_t slot = 0; slot < slots_of(i); slot++) {
         struct instance_image *image = image_in(i, slot);
         if (image->waiting) {

@@ -263,7 +263,7 @@ struct status instance_meta_decode(struct bytes json, struct instance_meta *out,
 struct status instance_meta_write(const char *folder, const struct instance_meta *meta,
                                   struct errmsg *msg)
 {
-    struct buffer json = {0};
+    struct buffer json = {};
     struct status status = instance_meta_encode(meta, &json);
     if (status_is_ok(status)) {
         char path[INSTANCE_PATH_BYTES_MAX];

@@ -94,7 +94,7 @@ static void hand_back(struct instance *i, uint64_t token)
 {
     result_tell(i, token, STATUS_UNKNOWN,
                 "it waited for another batch and did not begin; no retry was used",
-                (struct bytes){0}, 0);
+                (struct bytes){}, 0);
 }
 
 void instance_waiting_hand_back(struct instance *i)
@@ -185,7 +185,7 @@ static void phases_fill(const struct instance *i, struct instance_made *made)
 
 bool instance_quota_set(struct instance *i)
 {
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     const uint32_t limit =
         i->meta.cpu_limit_millis != 0 ? i->meta.cpu_limit_millis : i->meta.cpu_millis;
     struct status s = i->meta.cgroup[0] == '\0' || limit == CPU_LIMIT_NONE
@@ -438,7 +438,7 @@ static void on_cut(void *data, uint8_t type, uint64_t id)
 {
     if (type == RUNNER_RESULT) {
         result_tell(data, id, STATUS_UNKNOWN, "the result was lost when the agent restarted",
-                    (struct bytes){0}, 0);
+                    (struct bytes){}, 0);
     }
 }
 

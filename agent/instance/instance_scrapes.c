@@ -144,7 +144,7 @@ void instance_scrape_take(struct instance *i, const struct runner_frame *f)
     if (i->scrape.waiters_count == 0 || f->id != i->scrape.begun_us) {
         return;
     }
-    struct buffer text = {0};
+    struct buffer text = {};
     struct errmsg msg = {.text = ""};
     const struct status s = result_copy(i, f, &text, &msg);
     if (status_is_ok(s)) {

@@ -105,7 +105,7 @@ bool instance_table_secret_wanted(struct instance_table *t, struct id128 instanc
         return false;
     }
     if (i->secrets_links_fd >= 0) {
-        struct name name = {0};
+        struct name name = {};
         const bool used = secret_links_used(i->secrets_links_fd, &name);
         (void)snprintf(path, SNAPSHOT_TEXT_BYTES, CELL_SECRETS_FOLDER "/%s", name.text);
         return used;
@@ -172,7 +172,7 @@ bool instance_secrets_wait(struct instance *i)
     if (i->start.spec->secrets_count == 0) {
         return false;
     }
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     if (!status_is_ok(start_write(i, &i->start, &msg)) ||
         !status_is_ok(send_to_cell(i, i->secrets_fd, &msg))) {
         instance_restore_failed(i, msg.text);
@@ -216,7 +216,7 @@ void instance_secrets_adopt(struct instance *i)
 
 void instance_secrets_adopted(struct instance *i, int fd)
 {
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     struct status s = secret_mask_read(fd, &i->mask, &msg);
     (void)close(fd);
     if (status_is_ok(s)) {
@@ -301,7 +301,7 @@ void instance_table_update_secrets(struct instance_table *t, const struct secret
     if (i == NULL || i->own || i->restoring) {
         return;
     }
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     AUTO_CLOSE int fd = -1;
     struct status s = values_write(i, m->secrets, m->secrets_count, m->index, &fd, &msg);
     if (!status_is_ok(s) || !status_is_ok(send_to_cell(i, fd, &msg))) {

@@ -29,7 +29,7 @@ static uint64_t edge_find(struct instance *i, uint32_t *flags)
         return r.offset;
     }
     char log[INSTANCE_PATH_BYTES_MAX + 8];
-    struct logring ring = {0};
+    struct logring ring = {};
     log_path(i, log);
     uint64_t end = status_is_ok(logring_open(&ring, log, NULL)) ? logring_end(&ring) : 0;
     logring_close(&ring);

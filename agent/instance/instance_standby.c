@@ -92,7 +92,7 @@ static struct status rename_to(struct instance *i, struct id128 id, struct errms
 bool instance_table_take_standby(struct instance_table *t, const struct start *s)
 {
     struct instance *i = standby_find(t, &s->revision);
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     if (i == NULL || instance_find(t, s->instance) != NULL) {
         return false;
     }

@@ -28,7 +28,7 @@ static void on_snapshot(void *data);
 
 void instance_part_came(struct instance *i, struct status s, const char *message)
 {
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     if (status_is_ok(s)) {
         if (i->code_waiting || i->image_waiting || i->net_waiting || i->snapshot_waiting ||
             i->volumes_waiting || i->phase != PHASE_FETCHING) {
@@ -204,7 +204,7 @@ struct status instance_blank_describe(void *data, const struct prewarm_kind *kin
         mount_describe(&spec->mounts[spec->mounts_count++], t->config.runners, RUNNER_APP_FOLDER);
     }
     mount_describe(&spec->mounts[spec->mounts_count++], t->config.runners, RUNNER_FILES_FOLDER);
-    net_paths(t, (struct id128){0}, kind->resolves, netns, resolv);
+    net_paths(t, (struct id128){}, kind->resolves, netns, resolv);
     if (resolv[0] != '\0') {
         mount_describe(&spec->mounts[spec->mounts_count++], resolv, INSTANCE_RESOLV_FILE);
     }
@@ -332,9 +332,9 @@ static struct status spec_write(struct instance *i, const struct start *s, const
     i->meta.restored = i->restoring;
     struct instance_meta meta = i->meta;
     if (i->own) {
-        meta.revision = (struct digest){{0}};
+        meta.revision = (struct digest){};
     }
-    struct arena stacks = {0};
+    struct arena stacks = {};
     struct status written = instance_volumes_place(i, s->spec, &place);
     written = status_is_ok(written) ? instance_images_place(i, s->spec, &place) : written;
     if (status_is_ok(written)) {
@@ -460,7 +460,7 @@ static struct status spec_rewrite(struct instance *i, const struct start *start,
 static void on_snapshot(void *data)
 {
     struct instance *i = data;
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     struct status s = status_ok();
     snapshot_ask(i);
     if (i->snapshot_waiting) {
@@ -592,7 +592,7 @@ static void switch_begin(struct instance *i)
 void instance_start_again(struct instance *i)
 {
     const struct instance_table_config *config = &i->table->config;
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     i->again = false;
     instance_reset(i);
     if (i->stop_asked) {

@@ -337,7 +337,7 @@ struct status instance_table_invoke(struct instance_table *t, const struct invok
     if (v->kind != ITEM_KIND_HTTP) {
         return invoke_pass(t, v, term, msg);
     }
-    struct buffer request = {0};
+    struct buffer request = {};
     struct invoke named = *v;
     struct status s = http_caller_write(v, &request, msg);
     named.payload = bytes_of(request.data, request.size);
@@ -424,7 +424,7 @@ struct status instance_table_left_behind(const struct instance_table *t, struct 
 
 void instance_table_secrets(struct instance_table *t, const struct agent_secrets *m)
 {
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     struct status s = log_keys_take(t->log_keys, m, &msg);
     if (!status_is_ok(s)) {
         LOG_ERROR("functions with an encrypted log cannot start on this node",
@@ -480,7 +480,7 @@ struct status instance_table_open(struct instance_table **out,
         s = cgroup_mounts_find(&t->mounts, msg);
         cgroup_mounts_drop(&t->mounts, config->walls_not_needed);
         /* The group has a memory limit, and another cluster's agent may have the same name. */
-        struct stat data = {0};
+        struct stat data = {};
         (void)stat(config->data, &data);
         (void)snprintf(t->cgroups, sizeof t->cgroups, "skep/%s/cells-%llx", config->node,
                        (unsigned long long)data.st_ino);

@@ -59,7 +59,7 @@ static void going_look(struct instance_table *t, uint64_t now_us)
 
 static void go(struct instance *i, uint64_t now_us)
 {
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     i->line_us += now_us - i->turn_us;
     i->turn_us = now_us;
     tell(i, TURN_RUNS);

@@ -39,7 +39,7 @@ static bool text_read(const struct logring *ring, struct arena *a, struct stored
 {
     const uint64_t end = logring_end(ring);
     uint64_t at = end > STORED_LOG_BYTES_MAX ? end - STORED_LOG_BYTES_MAX : 0, missed = 0;
-    struct buffer text = {0};
+    struct buffer text = {};
     if (status_is_ok(logring_read(ring, &at, STORED_LOG_BYTES_MAX, &text, &missed)) &&
         text.size > 0) {
         const bool is_cut = at > text.size;
@@ -104,7 +104,7 @@ static bool log_read(const struct instance_table *instances, struct id128 instan
 {
     char path[PATH_MAX];
     bool alive;
-    struct logring ring = {0};
+    struct logring ring = {};
     const struct name function = instance_table_log_function(instances, instance);
     *out = (struct stored_log){.instance = instance,
                                .function = arena_text(a, function.text, strlen(function.text)),

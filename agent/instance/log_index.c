@@ -81,7 +81,7 @@ static bool extent_find(struct watch *w, struct watched *k, bool running)
 {
     struct log_index *x = w->index;
     char path[PATH_MAX];
-    struct logring ring = {0};
+    struct logring ring = {};
     bool alive, whole = id_is_zero(w->wanted.invocation);
     struct log_extent e = {.instance = k->extent.instance};
     x->looks++;
@@ -266,7 +266,7 @@ static struct status chunk_read(struct log_index *x, struct logring *ring, const
 
 static void read_receive(struct log_index *x, uint64_t peer, const struct message *m)
 {
-    struct logring ring = {0};
+    struct logring ring = {};
     struct errmsg msg = {.text = ""};
     struct message answer = {.type = MESSAGE_LOG_DATA, .request = m->request};
     struct status s = chunk_read(x, &ring, &m->logs, &answer.log_data, &msg);

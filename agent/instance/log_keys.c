@@ -130,7 +130,7 @@ bool log_keys_are_aging(const struct log_keys *k)
 static struct status note_make(struct log_keys *k, const uint8_t key[LOGRING_KEY_BYTES],
                                uint8_t out[LOGRING_NOTE_BYTES])
 {
-    struct buffer note = {0};
+    struct buffer note = {};
     struct status s =
         sealer_seal(k->sealer, k->keys[0].id, &k->keys[0].key, bytes_of(purpose, sizeof purpose),
                     bytes_of(key, LOGRING_KEY_BYTES), &note);
@@ -194,7 +194,7 @@ struct status log_keys_unlock(struct log_keys *k, struct logring *ring, struct e
                                  "the log is encrypted, and no scheduler has sent this node its "
                                  "key yet; try again in a moment");
     }
-    struct buffer key = {0};
+    struct buffer key = {};
     struct status s =
         sealer_open(k->sealer, &wrap->key, bytes_of(purpose, sizeof purpose), note, &key);
     if (status_is_ok(s)) {

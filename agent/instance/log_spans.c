@@ -79,7 +79,7 @@ void log_spans_close(struct log_spans *s)
         (void)munmap(s->file, sizeof *s->file);
         (void)close(s->fd);
     }
-    *s = (struct log_spans){0};
+    *s = (struct log_spans){};
 }
 
 void log_spans_begin(struct log_spans *s, struct id128 invocation, uint32_t attempt,

@@ -55,7 +55,7 @@ bool log_tail_attach(struct log_tail *t, const struct instance_table *instances,
     char path[PATH_MAX];
     bool alive = false;
     struct log_span span;
-    struct logring ring = {0};
+    struct logring ring = {};
     if (!status_is_ok(instance_table_log(instances, r->instance, path, sizeof path, &alive)) ||
         !span_find(path, r, &span) || !status_is_ok(logring_open(&ring, path, NULL))) {
         return true;

@@ -27,7 +27,7 @@ static struct status sign(struct loopback_tls *t, const char *ca_key, const char
 
 struct status loopback_tls_open(struct loopback_tls *out, const char *hosts, struct errmsg *msg)
 {
-    struct loopback_tls t = {0};
+    struct loopback_tls t = {};
     char *ca_key = NULL;
     TRY(pki_ca_create(&(struct name){"skep-instance"}, VALID_FROM_S, VALID_S, &t.ca, &ca_key, msg));
     const struct status s = sign(&t, ca_key, hosts, msg);
@@ -45,5 +45,5 @@ void loopback_tls_close(struct loopback_tls *t)
     mem_free(t->ca);
     mem_free(t->certificate);
     pki_key_free(t->key);
-    *t = (struct loopback_tls){0};
+    *t = (struct loopback_tls){};
 }

@@ -51,7 +51,7 @@ void packet_batch_close(struct packet_batch *b)
         (void)munmap(b->heads, sizeof *b->heads);
     }
     mem_free(b->memory);
-    *b = (struct packet_batch){0};
+    *b = (struct packet_batch){};
 }
 
 int packet_batch_receive(struct packet_batch *b, int fd, struct id128 instance,

@@ -167,7 +167,7 @@ static void root_choose(struct prewarm *p)
 static void on_refill(uv_timer_t *timer)
 {
     struct prewarm *p = timer->data;
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     root_choose(p);
     if (ended_remove(p)) {
         refill_soon(p, PREWARM_RETRY_MS);
@@ -343,7 +343,7 @@ struct status prewarm_open(struct prewarm **out, const struct prewarm_config *co
     }
     p->config = *config;
     p->cells = cells;
-    struct stat owner = {0};
+    struct stat owner = {};
     (void)stat(config->owner, &owner);
     (void)snprintf(p->prefix, sizeof p->prefix, GROUP_PREFIX "%llx.",
                    (unsigned long long)owner.st_ino);

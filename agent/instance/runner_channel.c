@@ -78,7 +78,7 @@ static void packet_take(struct runner_channel *c, struct bytes packet)
 {
     struct runner_frame frame;
     bool complete = false;
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     if (!status_is_ok(runner_frames_take(&c->frames, packet, &frame, &complete, &msg))) {
         packet_bad(c, packet, &msg);
         return;

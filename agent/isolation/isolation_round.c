@@ -372,7 +372,7 @@ static unsigned other_user(const struct isolation_round *t)
 
 static void probe_invoke(struct isolation_round *t)
 {
-    struct buffer targets = {0};
+    struct buffer targets = {};
     int other = instance_table_cell_pid(t->instances, t->cells[OTHER].id);
     t->phase = PHASE_RUNS;
     struct status s = bait_targets(&t->bait, other, &targets);
@@ -386,7 +386,7 @@ static void probe_invoke(struct isolation_round *t)
 
 static void other_invoke(struct isolation_round *t)
 {
-    struct buffer targets = {0};
+    struct buffer targets = {};
     t->phase = PHASE_OTHER_RUNS;
     invoke_or_end(t, OTHER, &targets,
                   buffer_printf(&targets, "only=%s\nfile=%s\nvolume=%s\n", other_checks(t),

@@ -40,7 +40,7 @@ bool host_ids_record(struct host_ids ids, const char *upper)
 
 bool host_ids_recall(int upper, struct host_ids *out)
 {
-    struct host_ids ids = {0};
+    struct host_ids ids = {};
     if (fgetxattr(upper, ATTRIBUTE, &ids, sizeof ids) < 0) {
         return errno == ENODATA || errno == ENOTSUP;
     }

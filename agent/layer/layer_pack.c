@@ -165,10 +165,10 @@ static bool is_app(const struct packer *p, uint32_t parent, const char *name)
 static struct status entry_pack(struct packer *p, const struct layer_view *in, uint32_t index)
 {
     struct layer_entry *e = entry_at(p, index);
-    struct stat st = {0};
+    struct stat st = {};
     const bool app = is_app(p, e->parent, name_of(p, index));
     const int directory = app ? in->fds[0] : layer_view_find(in, name_of(p, index), &st);
-    const struct host_ids ids = directory == in->fds[0] ? p->how.ids : (struct host_ids){0};
+    const struct host_ids ids = directory == in->fds[0] ? p->how.ids : (struct host_ids){};
     TRY(done(p, app ? fstat(*p->how.app, &st) == 0 : directory >= 0));
     if (S_ISBLK(st.st_mode) || (S_ISCHR(st.st_mode) && st.st_rdev != 0)) {
         return status_fail(p->msg, STATUS_UNSUPPORTED, "a device file in the root");
@@ -304,7 +304,7 @@ static struct status directory_pack(struct packer *p, const struct layer_view *i
     }
     for (uint32_t i = first; i < end; i++) {
         if (S_ISDIR(entry_at(p, i)->mode)) {
-            AUTO_VIEW struct layer_view child = {0};
+            AUTO_VIEW struct layer_view child = {};
             TRY(child_open(p, in, i, &child));
             TRY(directory_pack(p, &child, i, depth + 1));
         }

@@ -110,7 +110,7 @@ static bool marks_extend(struct layer_view *marks, const struct layer_view *chil
 static bool path_follow(struct layer_views *all, const char *path, size_t from,
                         struct layer_view *out)
 {
-    AUTO_VIEW struct layer_view at = {0};
+    AUTO_VIEW struct layer_view at = {};
     const bool has_marks = from <= all->merged;
     if (has_marks) {
         out->redirect[0] = '\0';

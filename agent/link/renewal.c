@@ -73,7 +73,7 @@ void renewal_tick(struct renewal *r, uint64_t leader)
     }
     r->next_s = now_s() + RENEWAL_RETRY_S;
     char *csr = NULL;
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     struct status s = pki_request_create(&csr, &r->key, &msg);
     if (status_is_ok(s)) {
         struct message m = {.type = MESSAGE_RENEW, .renew = {.csr = csr}};

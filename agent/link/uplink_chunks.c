@@ -11,7 +11,7 @@ static void on_put(void *data, const struct lane_put_tag *tag, bool stored)
                                   .reply = {.code = stored ? STATUS_OK : STATUS_UNAVAILABLE,
                                             .message = stored ? "" : LANE_PUT_FAILED_TEXT,
                                             .leader = ""}};
-    struct buffer encoded = {0};
+    struct buffer encoded = {};
     if (status_is_ok(message_encode(&reply, &encoded))) {
         const struct message m = {
             .type = MESSAGE_BUILDER_MESSAGE,

@@ -165,7 +165,7 @@ void check_groups(struct check *c)
 void check_capabilities_within(struct check *c, uint64_t allowed)
 {
     struct __user_cap_header_struct head = {.version = _LINUX_CAPABILITY_VERSION_3};
-    struct __user_cap_data_struct data[2] = {{0}};
+    struct __user_cap_data_struct data[2] = {};
     if (syscall(SYS_capget, &head, data) != 0) {
         check_refused(c, "capget");
         return;

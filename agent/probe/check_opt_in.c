@@ -27,7 +27,7 @@ static int route_request(int fd, uint16_t type)
     struct {
         struct nlmsghdr head;
         struct nlmsgerr error;
-    } answer = {0};
+    } answer = {};
     if (send(fd, &request, sizeof request, 0) < 0 || recv(fd, &answer, sizeof answer, 0) < 0) {
         return -1;
     }

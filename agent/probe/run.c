@@ -131,7 +131,7 @@ void check_open_any(struct check *c, const char *const *paths, int flags)
 
 static long now_ms(void)
 {
-    struct timespec t = {0};
+    struct timespec t = {};
     (void)clock_gettime(CLOCK_MONOTONIC, &t);
     return t.tv_sec * 1000 + t.tv_nsec / 1000000;
 }

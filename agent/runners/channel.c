@@ -185,7 +185,7 @@ enum channel_event channel_next(struct channel *c, bool wait, struct runner_fram
             return CHANNEL_END;
         }
         bool complete = false;
-        struct errmsg msg = {0};
+        struct errmsg msg = {};
         struct status s = runner_frames_take(is_answer(packet) ? &c->answers : &c->frames, packet,
                                              out, &complete, &msg);
         if (!status_is_ok(s)) {

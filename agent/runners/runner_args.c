@@ -22,7 +22,7 @@ void runner_args_close(struct runner_args *args)
         mem_free(args->items[i]);
     }
     mem_free(args->items);
-    *args = (struct runner_args){0};
+    *args = (struct runner_args){};
 }
 
 static struct status args_add(struct runner_args *args, const char *word, struct errmsg *msg)

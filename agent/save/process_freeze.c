@@ -90,7 +90,7 @@ static bool threads_stop(const struct freeze *f, DIR *tasks, pid_t parent)
 static void children_add(struct freeze *f, DIR *tasks, pid_t thread, pid_t pid)
 {
     char path[PATH_BYTES];
-    struct buffer text = {0};
+    struct buffer text = {};
     (void)snprintf(path, sizeof path, "%d/children", (int)thread);
     AUTO_CLOSE int fd = openat(dirfd(tasks), path, O_RDONLY | O_CLOEXEC);
     bool good = fd >= 0 && file_read_all(fd, PROCESSES_MAX, &text) &&

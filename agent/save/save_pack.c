@@ -29,7 +29,7 @@ static bool has_files(struct layer_views *all, const struct layer_view *in, unsi
 static bool is_or_has_file(struct layer_views *all, const struct layer_view *in, size_t layer,
                            const char *name, unsigned depth)
 {
-    AUTO_VIEW struct layer_view child = {0};
+    AUTO_VIEW struct layer_view child = {};
     struct stat st;
     if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0 ||
         layer_view_find(in, name, &st) != in->fds[layer] || S_ISCHR(st.st_mode)) {
@@ -68,8 +68,8 @@ static bool directory_open(const struct save_source *s, struct layer_views *all,
 static struct status run_describe(struct save_pack *p)
 {
     struct layer_views all = {.root = p->source.layers};
-    AUTO_VIEW struct layer_view app = {0};
-    AUTO_VIEW struct layer_view home = {0};
+    AUTO_VIEW struct layer_view app = {};
+    AUTO_VIEW struct layer_view home = {};
     struct account *a = &p->account;
     if (accounts_find(p->source.root, p->order->user, a, &p->user_error).code == STATUS_NOMEM) {
         return status_of(STATUS_NOMEM);
@@ -166,8 +166,8 @@ static struct status file_describe(struct save_pack *p)
     if (syncs) {
         (void)sync_file_range(p->fd, 0, 0, SYNC_FILE_RANGE_WRITE);
     }
-    struct buffer window = {0};
-    struct digester whole = {0};
+    struct buffer window = {};
+    struct digester whole = {};
     const struct status s =
         p->map.chunks != NULL ? chunks_cut(p, &window, &whole) : status_of(STATUS_NOMEM);
     digester_close(&whole);

@@ -69,7 +69,7 @@ static struct status work_put(struct snapshot_work *w)
 static struct status ranges_set(struct bytes state, const struct snapshot_range *ranges,
                                 size_t count, int *out, struct errmsg *msg)
 {
-    struct buffer more = {0};
+    struct buffer more = {};
     struct status s = snapshot_state_set_ranges(state, ranges, count, &more, msg);
     if (status_is_ok(s)) {
         s = state_file(bytes_of(more.data, more.size), out, msg);
@@ -83,7 +83,7 @@ static struct status work_touched(struct snapshot_work *w)
 {
     AUTO_CLOSE int pagemap = w->pagemap;
     struct bytes state;
-    struct buffer rows = {0};
+    struct buffer rows = {};
     int changed = -1;
     TRY(state_map(w, &state));
     struct status s = snapshot_touched_read(pagemap, state, &rows);

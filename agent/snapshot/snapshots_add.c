@@ -124,7 +124,7 @@ struct status snapshots_put(struct snapshots *t, const struct start *s, const ch
     TRY(snapshot_key_digest(&e->key, &name, msg));
     if (digest_compare(&name, &e->name) != 0) { /* What is on the disk is of another key. */
         snapshots_disk_forget(e, &e->name);
-        e->name = (struct digest){{0}};
+        e->name = (struct digest){};
     }
     snapshots_files_close(e);
     e->touched = spec_is_gvisors(s->spec);

@@ -139,7 +139,7 @@ static void budget_evict(void *data, const struct disk_item *item)
     if (e == NULL || digest_compare(&e->name, &item->id) != 0) {
         return;
     }
-    e->name = (struct digest){{0}};
+    e->name = (struct digest){};
     e->stored_bytes = 0;
     if (e->state == SNAPSHOT_OFFERED && entry_is_open(e)) {
         snapshots_only_in_memory(e, EVICTED);

@@ -164,7 +164,7 @@ static void get_done(struct entry *e, struct snapshot_work *w)
         if (w->status.code == STATUS_NOMEM || w->status.code == STATUS_LIMIT) {
             e->refused_ms = snapshots_now_ms();
         } else if (w->status.code == STATUS_NOT_FOUND) {
-            e->name = (struct digest){{0}};
+            e->name = (struct digest){};
             snapshots_state_set(e, 0, "it was evicted from the disk by other snapshots");
         } else {
             snapshots_failed(e->table, &e->revision, w->msg.text);

@@ -17,7 +17,7 @@ struct digest snapshots_secrets_digest(const struct start *s)
     for (; count < s->secrets_count && count < MANIFEST_SECRETS_MAX; count++) {
         values[count] = s->secrets[count].value;
     }
-    return count > 0 && status_is_ok(digest_of(values, count, &sum)) ? sum : (struct digest){{0}};
+    return count > 0 && status_is_ok(digest_of(values, count, &sum)) ? sum : (struct digest){};
 }
 
 void snapshots_hook_failed(struct snapshots *t, const struct start *s, uint64_t begun_us,

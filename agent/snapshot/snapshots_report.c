@@ -143,7 +143,7 @@ static struct status delete_one(struct entry *e)
     }
     struct digest name = e->name;
     snapshots_files_close(e);
-    e->name = (struct digest){{0}};
+    e->name = (struct digest){};
     snapshots_state_set(e, 0, SNAPSHOT_DELETED_MARK);
     e->table->config.gone(e->table->config.gone_data, &e->revision);
     snapshots_disk_forget(e, &name);

@@ -88,7 +88,7 @@ static void survey_begin(struct volume_survey *s, const char *program, const cha
 
 static void survey_collect(struct volume_survey *s, uint64_t now_ms)
 {
-    struct cell_volume_sizes sizes = {0};
+    struct cell_volume_sizes sizes = {};
     if (file_read_at(s->report_fd, &sizes, sizeof sizes, 0) == (ssize_t)sizeof sizes) {
         s->sizes = sizes;
     }

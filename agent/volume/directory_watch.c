@@ -360,7 +360,7 @@ bool directory_watch_share(struct directory_watch *w, const char *root, const ch
     (void)snprintf(w->root, sizeof w->root, "%s", root);
     memcpy(w->marker, marker, sizeof marker);
     (void)snprintf(d->problem, sizeof d->problem, UNCHECKED);
-    space_note(d, &(struct cell_directory){0});
+    space_note(d, &(struct cell_directory){});
     d->outdated = is_running(d);
     if (d->outdated) { /* The former root may never answer. */
         (void)uv_process_kill(&d->process, SIGKILL);

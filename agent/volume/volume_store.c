@@ -109,7 +109,7 @@ static void work_begin(struct volume_store *t)
         return;
     }
     t->working = next;
-    next->replaces = (struct id128){0};
+    next->replaces = (struct id128){};
     t->work = (struct volume_work){.request = {.data = t}, .removes = is_garbage(next)};
     t->work.makes = !t->work.removes && next->made_bytes == 0;
     t->work.grows = !t->work.removes && !t->work.makes && next->made_bytes < next->bytes;

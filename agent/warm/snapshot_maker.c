@@ -121,7 +121,7 @@ static void next_begin(struct snapshot_maker *m);
 
 static void outcome_tell(struct snapshot_maker *m, const struct start *s)
 {
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     uint64_t ms = (uv_hrtime() / 1000 - m->begun_us) / 1000;
     if (m->good) {
         struct status put = snapshots_put(m->config.snapshots, s, m->gpus, &m->files, &msg);
@@ -297,7 +297,7 @@ static struct status files_seal(const struct cell_restore *files)
 
 static void try_begin(struct snapshot_maker *m)
 {
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     phase_begin(m, MAKER_TRIES, m->jobs->start.spec->startup_timeout_ms + SNAPSHOT_TRY_MARGIN_MS);
     if (!status_is_ok(instance_begin(m, &m->files, &msg))) {
         give_up(m, msg.text);
@@ -563,7 +563,7 @@ static void next_begin(struct snapshot_maker *m)
     if (m->phase == MAKER_IDLE && !m->closing && snapshots_known(m->config.snapshots) &&
         job_choose(m)) {
         const struct start *s = &m->jobs->start;
-        struct errmsg msg = {{0}};
+        struct errmsg msg = {};
         m->good = m->refused = m->written = m->yielded = m->wanted_secret = false;
         m->loaded = m->faulty = false;
         m->begun_us = uv_hrtime() / 1000;
@@ -707,7 +707,7 @@ void snapshot_maker_consider(struct snapshot_maker *m, const struct start *s, ui
     const uint64_t bytes =
         ready_bytes > s->spec->memory_bytes ? ready_bytes : s->spec->memory_bytes;
     const char *how = s->gpus_count > 0 ? GPU_WAITS : "";
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     size_t count = 0;
     const struct job *other;
     waiting_drop(m, SNAPSHOT_MAKER_QUEUE_MAX - 1);

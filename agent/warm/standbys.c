@@ -100,7 +100,7 @@ static bool has_room(const struct standbys *t, const struct wish *w, uint64_t sn
 static bool make(struct standbys *t, const struct wish *w)
 {
     struct cell_restore files;
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     if (!has_room(t, w, 0) || !snapshots_share(t->config.snapshots, &w->start.revision, &files)) {
         return false;
     }

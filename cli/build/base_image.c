@@ -106,7 +106,7 @@ static struct status layer_make(struct extraction *x)
 static bool stored_find(struct extraction *x)
 {
     char key[DIGEST_STRING_BYTES];
-    struct arena a = {0};
+    struct arena a = {};
     digest_format(&x->layer.key, key);
     const struct record *row = deployment_image_find(
         x->deployment,

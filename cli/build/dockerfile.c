@@ -57,7 +57,7 @@ static json_t *keys_make(const struct text *texts, size_t count)
 /* An import by an earlier release has no `run`, so its whole entry point counts as CMD. */
 static json_t *config_make(const struct image_spec *s, size_t index)
 {
-    const struct image_run run = s->run_count > 0 ? *s->run : (struct image_run){0};
+    const struct image_run run = s->run_count > 0 ? *s->run : (struct image_run){};
     const size_t all = s->entrypoint_count;
     const size_t split = run.entrypoint_words < all ? run.entrypoint_words : all;
     json_t *config = json_pack("{s:i, s:b, s:s*, s:s*}", "index", (int)index, "OnBuild",
@@ -88,8 +88,8 @@ static struct status planner_run(struct dockerfile *f)
     const char *python = host_python(buffer);
     python = access(python, X_OK) == 0 ? python : "python3";
     const char *argv[] = {python, "-IBS", "-Xutf8", "-c", program_dockerfile, wheel, NULL};
-    struct buffer text = {0};
-    struct child c = {0};
+    struct buffer text = {};
+    struct child c = {};
     AUTO_CLOSE int input = -1;
     struct status s = buffer_append_json(&text, f->request, JSON_COMPACT);
     s = status_is_ok(s) ? child_input(bytes_of(text.data, text.size), &input, msg) : s;
@@ -252,7 +252,7 @@ static struct status config_decode(const struct dockerfile *f, struct image_spec
     json_auto_t *whole = json_pack("{s:s, s:O}", "architecture", architecture_own()->debian,
                                    "config", json_object_get(f->answer, "config"));
     struct oci_config *c = items_new(f, 0, sizeof *c);
-    struct buffer text = {0};
+    struct buffer text = {};
     struct status s = buffer_append_json(&text, whole, JSON_COMPACT);
     if (status_is_ok(s)) {
         s = oci_config_decode(bytes_of(text.data, text.size), architecture_own(), f->p->arena, c,
@@ -382,7 +382,7 @@ static struct status request_plan(struct step_planning *p, json_t *taken, struct
 
 struct status dockerfile_plan(struct step_planning *p, struct step_list *out)
 {
-    *out = (struct step_list){0};
+    *out = (struct step_list){};
     return request_plan(p, request_of_file(&p->deployment->spec), out);
 }
 

@@ -45,7 +45,7 @@ static struct status file_describe(struct step_files *f, size_t at, struct buffe
 
 struct status step_files_hash(struct step_files *f, struct arena *a, struct errmsg *msg)
 {
-    struct buffer all = {0};
+    struct buffer all = {};
     struct status s = status_ok();
     f->entries = mem_must(arena_zalloc(a, f->source->files_count + 1, sizeof *f->entries));
     for (size_t i = 0; i < f->source->files_count && status_is_ok(s); i++) {

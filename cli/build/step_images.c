@@ -47,7 +47,7 @@ static struct status image_ask(struct step_planning *p, const char *name,
                                const struct image_spec **out)
 {
     const struct query q = {.what = "image", .name = name, .after = "spec"};
-    struct arena a = {0};
+    struct arena a = {};
     struct records r;
     struct status s = cli_records_query(p->deployment->client, q, &a, &r, p->msg);
     if (status_is_ok(s)) {
@@ -87,7 +87,7 @@ void step_images_keep(struct deployment *d)
     for (struct found_layer *l = d->found; l != NULL && answers; l = l->next) {
         if (now_ms >= l->asked_ms + KEEP_MS) {
             const struct query q = {.what = "image", .name = l->name};
-            struct arena a = {0};
+            struct arena a = {};
             struct records r;
             struct errmsg ignored;
             answers = status_is_ok(cli_records_query(d->client, q, &a, &r, &ignored));

@@ -77,8 +77,8 @@ static struct digest finish(struct digester *d)
 
 static struct digest config_digest(const struct image_spec *c)
 {
-    const struct image_run run = c->run_count > 0 ? *c->run : (struct image_run){0};
-    struct digester d = {0};
+    const struct image_run run = c->run_count > 0 ? *c->run : (struct image_run){};
+    struct digester d = {};
     texts_add(&d, c->env, c->env_count);
     text_add(&d, c->workdir);
     texts_add(&d, c->entrypoint, c->entrypoint_count);
@@ -134,7 +134,7 @@ static void mount_add(struct digester *d, const struct hold_mount *m, const char
 struct digest step_layer_key(const struct step_layer *l)
 {
     const struct digest content = l->count > 0 ? l->files.digest : config_digest(l->config);
-    struct digester d = {0};
+    struct digester d = {};
     text_add(&d, KEY_FORMAT);
     text_add(&d, l->parent);
     bytes_add(&d, &content, sizeof content);

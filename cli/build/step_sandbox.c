@@ -185,7 +185,7 @@ static struct status process_follow(struct step_sandbox *b, struct sandbox_excha
             m->in = r->in;
         }
         m->op = "io";
-        m->arg = m->env = m->secret = m->exclude = (struct exec_words){0};
+        m->arg = m->env = m->secret = m->exclude = (struct exec_words){};
     } while (r->exited == 0 && !builder_hold_interrupted());
     return status_of(builder_hold_interrupted() ? STATUS_CANCELED : STATUS_OK);
 }
@@ -212,7 +212,7 @@ static struct status step_run(struct step_sandbox *b, size_t at)
     const bool sends = step->kind == STEP_COPY && step->source.stage == NULL;
     struct sandbox_exchange x = {.request = request_make(b, step),
                                  .patience_ms = CLIENT_REQUEST_MS};
-    struct step_stream input = {0};
+    struct step_stream input = {};
     char key[24];
     (void)snprintf(key, sizeof key, "%zu", at);
     x.request.key = key;

@@ -24,7 +24,7 @@ static struct status ask_send(uint64_t request, struct bytes message)
                                    .kind = RUNNER_ASK_MESSAGE,
                                    .invocation.low = request,
                                    .payload = message};
-    struct buffer data = {0};
+    struct buffer data = {};
     struct runner_frame frame;
     struct status s = runner_ask_encode(&ask, &data, &frame);
     s = status_is_ok(s) ? channel_send(&agent.channel, &frame) : s;

@@ -13,7 +13,7 @@ struct status client_request(struct client *c, const struct message *m, uint32_t
 struct status client_tell(struct client *c, const struct message *m, uint32_t timeout_ms,
                           struct errmsg *msg)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer;
     const struct status s = client_request(c, m, timeout_ms, &a, &answer, msg);
     arena_close(&a);
@@ -22,7 +22,7 @@ struct status client_tell(struct client *c, const struct message *m, uint32_t ti
 
 struct status client_leader_find(struct client *c, uint32_t timeout_ms, struct errmsg *msg)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer;
     /* A refusal counts too, since only the leader gives one. */
     const struct message m = {.type = MESSAGE_QUERY, .query = {.what = "whoami", .name = ""}};

@@ -289,7 +289,7 @@ static void batch_start(struct gateway *g, struct batch *b)
 
 struct status gateway_send(struct gateway *g, const struct message *m, bool once)
 {
-    struct buffer frame = {0};
+    struct buffer frame = {};
     struct status s = frame_put(&frame, m);
     struct batch *b = g->batches != NULL ? g->batches->prev : NULL;
     if (status_is_ok(s) &&
@@ -297,7 +297,7 @@ struct status gateway_send(struct gateway *g, const struct message *m, bool once
          b->post.body.size + frame.size > BATCH_BYTES)) {
         b = batch_new(g, m->type);
         b->post.body = frame;
-        frame = (struct buffer){0};
+        frame = (struct buffer){};
     } else if (status_is_ok(s)) {
         s = buffer_append(&b->post.body, frame.data, frame.size);
     }

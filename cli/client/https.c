@@ -189,7 +189,7 @@ void *https_route_configure(void *c, const char *url, const char *path,
                             const struct https_route *route)
 {
     const bool is_other = route->address[0] != '\0';
-    struct buffer whole = {0};
+    struct buffer whole = {};
     struct curl_slist *connect_to = NULL;
     const struct status s = is_other && route->has_own_name
                                 ? buffer_printf(&whole, "https://%s%s%c", route->address, path, 0)
@@ -315,7 +315,7 @@ struct status https_get(const char *url, const char *path, const char *ca, struc
                                              [HTTPS_UNTRUSTED] = STATUS_DENIED,
                                              [HTTPS_UNUSABLE] = STATUS_INVALID};
     struct https_post p = {.once = false};
-    struct buffer whole = {0};
+    struct buffer whole = {};
     TRY(curl_lib_load(msg));
     TRY(buffer_printf(&whole, "%s%s%c", url, path, 0));
     get_run((const char *)whole.data, ca, &p);

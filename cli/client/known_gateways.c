@@ -244,7 +244,7 @@ void known_gateways_load(struct known_gateways *k, const struct https_target *ta
     k->order[0] = k->preferred = k->given = address_of_url(url);
     k->has_cluster_ca = has_only_cluster_cas(target->ca);
     path_find(k, target->directory);
-    struct buffer text = {0};
+    struct buffer text = {};
     AUTO_CLOSE int fd = open(k->path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     if (fd >= 0 && file_read_all(fd, FILE_BYTES_MAX, &text)) {
         known_gateways_parse(k, bytes_of(text.data, text.size), (int64_t)time(NULL));

@@ -71,7 +71,7 @@ struct status cluster_file_join(struct cluster_file *f, const struct yamlnode *n
         *out = n->text;
         return cluster_file_scalar(f, n, msg);
     }
-    struct buffer text = {0};
+    struct buffer text = {};
     struct status s = status_ok();
     for (const struct yamlnode *item = n->first; item != NULL && status_is_ok(s);
          item = item->next) {
@@ -104,7 +104,7 @@ struct status cluster_file_path(struct cluster_file *f, const struct yamlnode *n
 struct status cluster_file_certificate(struct cluster_file *f, const char *chain, const char *key,
                                        const char *host, const char **expiry, struct errmsg *msg)
 {
-    struct buffer pem[2] = {{0}};
+    struct buffer pem[2] = {};
     struct http_certificate *c = NULL;
     struct status s = status_ok();
     for (size_t i = 0; i < 2 && status_is_ok(s); i++) {
@@ -384,7 +384,7 @@ struct status cluster_file_parse(struct cluster_file *f, const char *path, struc
 
 struct status cluster_file_open(struct cluster_file *f, const char *path, struct errmsg *msg)
 {
-    struct buffer text = {0};
+    struct buffer text = {};
     *f = (struct cluster_file){.doc = NULL};
     struct status s = input_read(path, FILE_BYTES_MAX, &text, msg);
     s = status_is_ok(s) ? cluster_file_parse(f, path, bytes_of(text.data, text.size), msg) : s;

@@ -200,7 +200,7 @@ static struct status webhook_entry_check(struct cluster_file *f, struct entry *e
     if (entry_field(e, "url_file") == NULL) {
         return status_fail(msg, STATUS_INVALID, "needs the key url_file");
     }
-    struct webhook_files files = {.url = {0}};
+    struct webhook_files files = {.url = {}};
     const struct status s =
         given(e, "url_file") != NULL
             ? webhook_files_read(&files, given(e, "url_file"), given(e, "ca"), msg)
@@ -255,7 +255,7 @@ struct status entry_check_exercise(struct cluster_file *f, const char *name, con
 {
     struct name parsed;
     TRY(name_parse("exercise", name, strlen(name), &parsed, msg));
-    struct exercise e = {0};
+    struct exercise e = {};
     const struct status s = exercise_load(&e, name, msg);
     if (status_is_ok(s)) {
         *out = (struct entry_exercise){.function = function_of(f, &e, options),

@@ -29,7 +29,7 @@ struct reading {
 struct status live_entries_ask(struct entries *keeper, struct cluster_view *v, const char *what,
                                const char *name, struct records *out, struct errmsg *msg)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct records got = {.rows_count = 0};
     const struct status s = cli_records_ask(v->link.client, what, name, &a, &got, msg);
     *out = (struct records){.rows_count = status_is_ok(s) ? got.rows_count : 0};
@@ -363,7 +363,7 @@ static void backup_take(struct reading *r, const struct record *row)
 static bool webhook_matches(struct reading *r, const char *name, const char *url_path,
                             const char *ca_path)
 {
-    struct webhook_files f = {.url = {0}};
+    struct webhook_files f = {.url = {}};
     struct errmsg msg;
     char fingerprint[DIGEST_STRING_BYTES];
     struct records found;

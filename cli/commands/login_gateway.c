@@ -133,7 +133,7 @@ static const char *text_of(const json_t *object, const char *key)
 static struct status user_ask(const struct web_file *f, json_t *made, struct errmsg *msg)
 {
     struct client *c = NULL;
-    struct arena a = {0};
+    struct arena a = {};
     struct records r = {.rows_count = 0};
     const struct https_target target = gateway_target_of(f, f->token);
     TRY(client_open_gateway(&c, &target, msg));
@@ -307,7 +307,7 @@ static struct status target_settle(const struct cli *cli, const struct invitatio
         const char *given = cli->options.ca != NULL ? cli->options.ca : getenv("SKEP_CA");
         return gateway_target_read(v->url, given != NULL ? given : "", f, msg);
     }
-    struct buffer ca = {0};
+    struct buffer ca = {};
     struct status s = https_get(v->url, "/ca.crt", NULL, &ca, msg);
     s = status_is_ok(s) ? ca_save(v, bytes_of(ca.data, ca.size), f, msg) : s;
     buffer_close(&ca);
@@ -395,7 +395,7 @@ int logout_gateway(struct cli *cli)
 {
     struct errmsg msg = {.text = ""};
     struct web_file used, saved;
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer;
     int code = CLI_DONE;
     if (status_is_ok(web_file_load(&saved, NULL)) && saved.invited) {

@@ -64,7 +64,7 @@ static bool has_web_function(const struct records *functions)
 
 void restore_advice_print(FILE *to, struct client *c, enum restore_kind kind, uint64_t made_ms)
 {
-    struct arena a = {0}, settings_arena = {0};
+    struct arena a = {}, settings_arena = {};
     const struct records schedule = cli_rows(c, "backup_schedule", "", CLIENT_REQUEST_MS, &a);
     const struct records settings = cli_rows(c, "settings", "", CLIENT_REQUEST_MS, &settings_arena);
     access_print(to, kind, made_ms);

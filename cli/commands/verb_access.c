@@ -54,7 +54,7 @@ static bool grant_ask(struct cli *cli, struct client *c, const struct grant *g, 
                                         .name = g->user,
                                         .args = args,
                                         .args_count = sizeof args / sizeof args[0]}};
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer;
     bool granted = cli_ask(cli, c, &m, CLIENT_REQUEST_MS, &a, &answer, code);
     *id = granted && answer.type == MESSAGE_REPLY ? answer.reply.index : 0;
@@ -145,7 +145,7 @@ static void unchecked_print(struct client *c)
 {
     static const char *const columns[] = {
         "kind", "user", "role", "scope", "?by", "?until=until_ms", "?binding", NULL};
-    struct arena a = {0};
+    struct arena a = {};
     struct records r = {.rows_count = 0};
     struct errmsg msg = {.text = ""};
     const struct query q = {.what = "access_unchecked", .name = ""};

@@ -226,7 +226,7 @@ int verb_ca_renew(struct cli *cli)
 static bool folder_is_free(const char *folder, const struct identity *who, const char *ca)
 {
     char path[CONFIG_PATH_BYTES_MAX + 96];
-    struct buffer cert = {0}, theirs = {0};
+    struct buffer cert = {}, theirs = {};
     struct identity had;
     (void)snprintf(path, sizeof path, "%s/cert.pem", folder);
     if (access(path, F_OK) != 0) {
@@ -308,7 +308,7 @@ static int join_with(struct cli *cli, const struct pki_token *token)
     if (status_is_ok(s)) {
         s = client_open_token(&c, token, &msg);
     }
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer;
     const struct message m = {.type = MESSAGE_JOIN,
                               .join = {.role = "user", .name = cli->options.name, .csr = csr}};
@@ -334,7 +334,7 @@ int verb_join(struct cli *cli)
         return cli_usage(
             "--token-file FILE (or - for standard input) and --name NAME are required");
     }
-    struct buffer text = {0};
+    struct buffer text = {};
     struct pki_token token = {.addresses_count = 0};
     struct status s = input_read(cli->options.token_file, PKI_TOKEN_BYTES_MAX, &text, &msg);
     if (status_is_ok(s)) {

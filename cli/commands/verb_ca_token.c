@@ -66,7 +66,7 @@ static int script_print(const struct cli *cli, struct cloud_init script, const s
                         struct arena *a)
 {
     struct errmsg msg = {.text = ""};
-    struct buffer text = {0};
+    struct buffer text = {};
     script.token = r->detail.size == 0
                        ? ""
                        : mem_must(arena_text(a, (const char *)r->detail.data, r->detail.size));
@@ -94,7 +94,7 @@ static int script_ask(struct cli *cli, const struct message *m, const struct clo
     if (c == NULL) {
         return code;
     }
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer;
     if (cli_ask(cli, c, m, CLIENT_REQUEST_MS, &a, &answer, &code) && answer.type == MESSAGE_REPLY) {
         code = script_print(cli, *script, &answer.reply, &a);
@@ -108,7 +108,7 @@ static int user_data_create(struct cli *cli, const struct message *m)
 {
     const struct options *o = &cli->options;
     struct errmsg msg = {.text = ""};
-    struct buffer key = {0};
+    struct buffer key = {};
     struct status s =
         o->apt_key != NULL ? cloud_init_key_read(o->apt_key, &key, &msg) : status_ok();
     const struct cloud_init script = {.archive_url = o->archive_url,

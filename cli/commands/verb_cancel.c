@@ -16,7 +16,7 @@ static int invocation_act(struct cli *cli, struct client *c, const char *action,
     id_format(id, INVOCATION_PREFIX, text);
     struct pair reason = {.key = "reason",
                           .value = cli->options.reason == NULL ? "" : cli->options.reason};
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer;
     const struct message m = {
         .type = MESSAGE_ADMIN,
@@ -40,7 +40,7 @@ static int invocations_act(struct cli *cli, const char *action, const char *done
         return code;
     }
     struct id128 id;
-    struct id_list ids = {0};
+    struct id_list ids = {};
     if (strcmp(cli->args[0], "-") == 0) {
         bool read = ids_read(cli, c, &ids, &code);
         for (size_t i = 0; read && i < ids.count; i++) {

@@ -230,7 +230,7 @@ static int print_status(struct cli *cli, struct client *c, const struct health *
 static int status_refused(struct cli *cli, struct client *c)
 {
     int code = CLI_UNREACHABLE;
-    struct arena a = {0};
+    struct arena a = {};
     struct records r;
     if (cli_records(cli, c, "cluster", "", &a, &r, &code)) {
         code = output_records(stdout, cli->json, &r, NULL);
@@ -289,7 +289,7 @@ int verb_cluster_finalize(struct cli *cli)
     if (c == NULL) {
         return code;
     }
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer;
     const struct message m = {.type = MESSAGE_ADMIN,
                               .admin = {.action = "cluster.finalize", .name = ""}};

@@ -13,7 +13,7 @@
 static bool cluster_answers(struct cli *cli, int *code)
 {
     struct client *c = cli_connect(cli, code);
-    struct arena a = {0};
+    struct arena a = {};
     struct records r;
     bool answers = c != NULL && cli_records(cli, c, "cluster", "", &a, &r, code);
     arena_close(&a);

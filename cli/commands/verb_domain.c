@@ -23,7 +23,7 @@ static struct status pem_read(const char *path, size_t max, struct buffer *out, 
 int verb_domain_add(struct cli *cli)
 {
     const struct options *o = &cli->options;
-    struct buffer chain = {0}, key = {0};
+    struct buffer chain = {}, key = {};
     struct errmsg msg = {.text = "out of memory"};
     if ((o->certificate == NULL) != (o->key == NULL)) {
         return cli_usage("give both --certificate FILE and --key FILE, or neither");

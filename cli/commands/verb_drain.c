@@ -105,7 +105,7 @@ static int wait_for_end(struct cli *cli, const char *name)
     bool over = c == NULL;
     unsigned lost = 0;
     while (!over) {
-        struct arena a = {0};
+        struct arena a = {};
         struct records node, rest;
         over = !cli_records(cli, c, "node", name, &a, &node, &code);
         lost = !over && strcmp(record_value(&node.rows[0], "state"), "lost") == 0 ? lost + 1 : 0;

@@ -202,7 +202,7 @@ static struct status answers_gather(struct client *c, struct bundle *b, struct e
         if (source->query == NULL) {
             continue;
         }
-        struct arena a = {0};
+        struct arena a = {};
         struct records answer;
         struct errmsg why = {.text = ""};
         struct status asked = cli_records_ask(

@@ -76,7 +76,7 @@ static struct status url_ask(const struct cli *cli, struct client *c, struct inv
     if (in != NULL && strcmp(in, "cluster") != 0) {
         (void)snprintf(space, sizeof space, "%.*s", (int)strcspn(in, "/"), in);
     }
-    struct arena a = {0};
+    struct arena a = {};
     struct records r = {.rows_count = 0};
     struct status s = cli_records_query(
         c, (struct query){.what = "offers", .name = "", .space = space}, &a, &r, msg);
@@ -118,7 +118,7 @@ static struct status package_fetch(struct invite *v, struct bytes ca, struct buf
 
 static struct status gateway_inspect(const struct options *o, struct invite *v, struct errmsg *msg)
 {
-    struct buffer ca = {0}, package = {0};
+    struct buffer ca = {}, package = {};
     struct status s = https_get(v->invitation.url, "/ca.crt", v->trust, &ca, msg);
     if (s.code == STATUS_DENIED && o->ca == NULL) {
         struct errmsg public = {.text = ""};
@@ -282,7 +282,7 @@ int verb_invite(struct cli *cli)
     if (c == NULL) {
         return code;
     }
-    struct buffer text = {0}, install = {0};
+    struct buffer text = {}, install = {};
     s = gateway_find(cli, c, &v, &msg);
     s = status_is_ok(s) ? install_format(&v, &install, &msg) : s;
     s = status_is_ok(s) ? token_put(cli, c, &v, &msg) : s;

@@ -50,7 +50,7 @@ static struct status rows_trim(struct pages *p, struct errmsg *msg)
     kept.rows_count = p->limit;
     p->cut = true;
     p->answer.arena = (struct arena){.bytes_max = SIZE_MAX / 2};
-    p->rows = (struct buffer){0};
+    p->rows = (struct buffer){};
     rows_add(p, &kept);
     arena_close(&former_arena);
     buffer_close(&former_rows);
@@ -61,7 +61,7 @@ static struct status rows_trim(struct pages *p, struct errmsg *msg)
 static struct status page_read(struct pages *p, struct query q, char after[ID_STRING_BYTES],
                                struct errmsg *msg)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct records page = {.rows_count = 0};
     q.after = after;
     struct status s = cli_records_query(p->answer.client, q, &a, &page, msg);
@@ -192,7 +192,7 @@ int verb_invocation_input(struct cli *cli)
     if (c == NULL) {
         return code;
     }
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer,
         m = {.type = MESSAGE_OUTCOME_QUERY, .outcome_query = {.takes_parts = true, .input = true}};
     if (invocation_find(cli, c, cli->args[0], &m.outcome_query.invocation, &code) &&

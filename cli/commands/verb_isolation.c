@@ -21,7 +21,7 @@ static int print_status(struct cli *cli, struct client *c, const char *node,
         return output_list(cli->json, nodes, node_columns, "no nodes");
     }
     int code = CLI_DONE;
-    struct arena a = {0};
+    struct arena a = {};
     struct records checks;
     if (cli_records(cli, c, "isolation_checks", node, &a, &checks, &code)) {
         code = output_whole(stdout, cli->json, nodes, "results", &checks, check_columns);
@@ -56,7 +56,7 @@ static int await_round(struct cli *cli, struct client *c, const char *node)
 {
     int code = CLI_DONE;
     for (int waited_ms = 0;; waited_ms += POLL_MS) {
-        struct arena a = {0};
+        struct arena a = {};
         struct records nodes;
         if (!cli_records(cli, c, "isolation", node, &a, &nodes, &code)) {
             arena_close(&a);
@@ -82,7 +82,7 @@ int verb_isolation_run(struct cli *cli)
     if (c == NULL) {
         return code;
     }
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer;
     const struct message m = {.type = MESSAGE_ADMIN,
                               .admin = {.action = "isolation.run", .name = node}};

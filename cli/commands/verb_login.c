@@ -289,7 +289,7 @@ int verb_login(struct cli *cli)
     }
     struct login *l = mem_must(mem_zalloc(1, sizeof *l));
     struct errmsg msg = {.text = ""};
-    struct arena a = {0};
+    struct arena a = {};
     struct identity who = {.not_after_s = 0};
     struct status s = cluster_choose(cli, l, &msg);
     s = status_is_ok(s) ? user_wait(cli, l, &a, &who, &msg) : s;

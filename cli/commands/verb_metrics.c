@@ -9,7 +9,7 @@
 /* Prints what Prometheus would get. Returns the exit code. */
 static int server_text_print(struct bytes text)
 {
-    struct buffer filtered = {0};
+    struct buffer filtered = {};
     struct errmsg msg = {.text = ""};
     const struct status s = tenant_metrics_filter(text, &filtered, &msg);
     int code = CLI_DONE;
@@ -37,7 +37,7 @@ static int instance_metrics_print(struct cli *cli, struct client *c, const struc
     printf("# instance %s on %s\n", instance, record_value(target, "node"));
     (void)fflush(stdout); /* An error follows its instance. */
     int code = CLI_DONE;
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer;
     if (cli_ask(cli, c, &m, CLIENT_CONNECT_MS + TENANT_METRICS_TIMEOUT_MS, &a, &answer, &code) &&
         answer.type == MESSAGE_METRICS_TEXT) {
@@ -76,7 +76,7 @@ int verb_function_metrics(struct cli *cli)
     if (c == NULL) {
         return code;
     }
-    struct arena a = {0};
+    struct arena a = {};
     code = targets_print(cli, c, &a);
     arena_close(&a);
     client_close(c);
@@ -90,7 +90,7 @@ int verb_metrics(struct cli *cli)
     if (c == NULL) {
         return code;
     }
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer;
     char all[NAME_BYTES_MAX + 1];
     (void)snprintf(all, sizeof all, METRICS_TARGET_ALL "%s", cli_first_arg(cli));

@@ -10,7 +10,7 @@
 /* The leader parses the values. Its keys have underscores where the options have hyphens. */
 int verb_pool_set(struct cli *cli)
 {
-    struct arena keys = {0};
+    struct arena keys = {};
     int code = CLI_DONE;
     for (size_t i = 0; i < cli->sent_count && code == CLI_DONE; i++) {
         struct pair *p = &cli->sent[i];
@@ -33,7 +33,7 @@ static int pool_print(struct cli *cli, struct cli_answer *pool)
 {
     static const char *const columns[] = {"name",      "state", "age=age_ms", "instances",
                                           "?outdated", "?id",   "?reason",    NULL};
-    struct arena a = {0};
+    struct arena a = {};
     struct records machines;
     int code = CLI_DONE;
     if (cli_records(cli, pool->client, "machines", cli->args[0], &a, &machines, &code)) {
@@ -52,7 +52,7 @@ int verb_pool_run(struct cli *cli)
 {
     const struct options *o = &cli->options;
     struct errmsg msg = {.text = ""};
-    struct buffer key = {0};
+    struct buffer key = {};
     if (!status_is_ok(provider_process_check(cli->args[1], &msg))) {
         return cli_usage("%s", msg.text);
     }

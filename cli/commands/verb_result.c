@@ -24,7 +24,7 @@ int verb_result(struct cli *cli)
         return code;
     }
     struct id128 id;
-    struct id_list ids = {0};
+    struct id_list ids = {};
     if (strcmp(cli->args[0], "-") == 0) {
         code = ids_read(cli, c, &ids, &code) ? outcomes_print(cli, c, &ids, wait_ms, &told) : code;
     } else if (invocation_find(cli, c, cli->args[0], &id, &code)) {

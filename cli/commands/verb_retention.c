@@ -52,7 +52,7 @@ static int survey_show(struct cli *cli, const char *question, bool judge)
     if (c == NULL) {
         return code;
     }
-    struct arena a = {0};
+    struct arena a = {};
     struct records rows;
     if (cli_records(cli, c, question, "", &a, &rows, &code)) {
         if (!cli->json && rows.rows_count > 0) {

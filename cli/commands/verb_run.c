@@ -96,7 +96,7 @@ static bool function_lock(int locks, const char *function, enum function_lock wh
 static struct status others_find(const struct deployment *d, const char *revision, bool *found,
                                  struct errmsg *msg)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct records r = {.rows_count = 0};
     const struct query q = {.what = "history", .name = d->spec.name};
     const struct status s = cli_records_within(d->client, q, CLIENT_REQUEST_MS, &a, &r, msg);
@@ -119,7 +119,7 @@ static bool others_delete(const struct deployment *d, int locks, int *code)
         *code = cli_fail(s, msg.text);
         return false;
     }
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer;
     const struct message m = {.type = MESSAGE_ADMIN,
                               .admin = {.action = "function.delete", .name = d->spec.name}};
@@ -227,7 +227,7 @@ static bool payload_is_streamed(const struct cli *cli)
 
 static struct status payload_keep(const struct cli *cli, int input, struct errmsg *msg)
 {
-    struct buffer payload = {0};
+    struct buffer payload = {};
     struct status s = payload_read(cli, PAYLOAD_BYTES_MAX, &payload, msg);
     if (status_is_ok(s) && !file_write_at(input, bytes_of(payload.data, payload.size), 0)) {
         s = status_fail(msg, STATUS_NOMEM, "out of memory");
@@ -393,7 +393,7 @@ static int secrets_check(const struct run *r, const struct deployment *d)
 
 static int image_check(const struct run *r, const struct deployment *d)
 {
-    struct arena a = {0};
+    struct arena a = {};
     const char *image = d->spec.image;
     const bool there =
         image[0] == '\0' || layer_name_is(image) || deployment_image_find(d, image, &a) != NULL;
@@ -463,7 +463,7 @@ static int run_watched(const struct run *r, struct watched *w)
 {
     const char *payload = r->cli->options.file;
     const uint64_t before = source_stamp(r->folder, &w->scope, payload);
-    struct source_scope next = {0};
+    struct source_scope next = {};
     const int code = run_once(r, &next);
     w->ran = source_stamp(r->folder, &next, payload);
     w->is_outdated = source_stamp(r->folder, &w->scope, payload) != before;
@@ -477,7 +477,7 @@ static int run_watched(const struct run *r, struct watched *w)
 static int watch(const struct run *r)
 {
     struct errmsg msg = {.text = ""};
-    struct watched w = {0};
+    struct watched w = {};
     int code = run_watched(r, &w);
     uint64_t before = 0;
     while (!builder_hold_interrupted()) { /* A build step may have caught the signal. */

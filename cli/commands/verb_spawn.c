@@ -145,7 +145,7 @@ static int spawn_unknown(const struct spawn *s, const char *text)
 /* False: it was not accepted, the reason is printed and *code says so. */
 static bool spawn_ask(struct client *c, const struct spawn *s, struct spawn_reply *out, int *code)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer;
     struct errmsg msg = {.text = ""};
     const struct message m = {.type = MESSAGE_SPAWN, .spawn = *s};
@@ -171,7 +171,7 @@ static bool spawn_ask(struct client *c, const struct spawn *s, struct spawn_repl
 static int spawn_one(struct cli *cli, struct client *c, struct spawn *s, struct spawn_input *input)
 {
     int code = CLI_DONE;
-    struct spawn_reply r = {0};
+    struct spawn_reply r = {};
     struct errmsg msg = {.text = ""};
     const struct status sent = spawn_input_send(input, c, s, &msg);
     if (!status_is_ok(sent)) {
@@ -270,7 +270,7 @@ static void line_print(struct each *e, struct each_line *l)
     }
     if (wait) {
         struct status s =
-            id_list_put(&e->ids, l->done && status_is_ok(l->status) ? l->id : (struct id128){0});
+            id_list_put(&e->ids, l->done && status_is_ok(l->status) ? l->id : (struct id128){});
         if (!status_is_ok(s)) {
             status_ignore(
                 status_fail(&e->why, s.code, "at most %d lines may be waited for", IDS_MAX));

@@ -8,7 +8,7 @@
 /* An empty path removes the option. */
 static struct status file_take(struct pair *arg, struct arena *a, struct errmsg *msg)
 {
-    struct buffer text = {0};
+    struct buffer text = {};
     const char *path = arg->value;
     if (path[0] == '\0') {
         return status_ok();
@@ -33,7 +33,7 @@ int verb_sso_set(struct cli *cli)
     if (cli->sent_count == 0) {
         return cli_usage("nothing to set; see skep sso set --help");
     }
-    struct arena a = {0};
+    struct arena a = {};
     struct errmsg msg = {.text = ""};
     struct status s = status_ok();
     for (size_t i = 0; i < cli->sent_count && status_is_ok(s); i++) {

@@ -17,7 +17,7 @@ int verb_webhook_set(struct cli *cli)
     if (path == NULL && isatty(STDIN_FILENO) != 0) {
         (void)fputs("Paste the URL, and then press Enter and Ctrl-D: ", stderr);
     }
-    struct webhook_files f = {.url = {0}};
+    struct webhook_files f = {.url = {}};
     const struct status s =
         webhook_files_read(&f, path != NULL ? path : "-", cli->options.ca, &msg);
     struct pair args[] = {{.key = "url", .value = (const char *)f.url.data},

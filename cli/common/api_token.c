@@ -53,7 +53,7 @@ struct status api_token_commit(struct client *c, const struct api_token_wish *wi
                                         .name = wish->name,
                                         .args = args,
                                         .args_count = sizeof args / sizeof args[0]}};
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer;
     const struct status s = client_request(c, &m, CLIENT_REQUEST_MS, &a, &answer, msg);
     if (status_is_ok(s) && answer.type == MESSAGE_REPLY && answer.reply.message[0] != '\0') {
@@ -99,7 +99,7 @@ struct status web_file_read(const char *path, struct web_file *out, struct errms
     if (access(path, F_OK) != 0 && errno == ENOENT) {
         return status_fail(msg, STATUS_NOT_FOUND, "there is no %s", path);
     }
-    struct buffer text = {0};
+    struct buffer text = {};
     struct status s = input_read(path, WEB_FILE_BYTES_MAX, &text, msg);
     if (status_is_ok(s)) {
         s = status_prefix(msg, web_file_parse(bytes_of(text.data, text.size), out, msg), "%s",
@@ -123,7 +123,7 @@ struct status web_file_write(const char *path, const struct web_file *f, struct 
     if (f->invited) {
         (void)json_object_set_new(all, "invited", json_true());
     }
-    struct buffer text = {0};
+    struct buffer text = {};
     struct status s = buffer_append_json(&text, all, JSON_INDENT(2) | JSON_PRESERVE_ORDER);
     json_decref(all);
     if (status_is_ok(s)) {

@@ -141,7 +141,7 @@ static struct status piece_take(struct backup_feed *f, const struct message *ans
 /* UNKNOWN: the stream was lost, and can be started again. */
 static struct status piece_pull(struct backup_feed *f, struct backup_sink sink, struct errmsg *msg)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer;
     const struct message ask = {.type = MESSAGE_BACKUP_GET,
                                 .backup_get = {.stale = f->stale,

@@ -504,7 +504,7 @@ static struct status count_all(struct backup_file *f, const struct core *core, s
 struct status backup_file_rehearse(struct backup_file *f, struct errmsg *msg)
 {
     const struct core_env env = {.send = on_send, .propose = on_propose, .random = on_random};
-    const struct core_config config = {0};
+    const struct core_config config = {};
     struct core *core = core_new(&env, &config);
     if (core == NULL) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");

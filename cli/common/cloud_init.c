@@ -61,7 +61,7 @@ static struct status armor(struct bytes key, struct buffer *out)
 
 struct status cloud_init_key_read(const char *path, struct buffer *out, struct errmsg *msg)
 {
-    struct buffer file = {0};
+    struct buffer file = {};
     struct status s = input_read(path, KEY_BYTES_MAX, &file, msg);
     const struct bytes key = bytes_of(file.data, file.size);
     if (status_is_ok(s)) {

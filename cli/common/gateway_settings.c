@@ -106,7 +106,7 @@ static struct status token_file_take(const char *path, struct web_file *out, str
                            "SKEP_TOKEN_FILE names no file; a token itself goes into SKEP_TOKEN");
     }
     static char last[sizeof out->token]; /* A pipe is empty for the second connection. */
-    struct buffer text = {0};
+    struct buffer text = {};
     struct status s = input_read(path, TOKEN_FILE_BYTES_MAX, &text, msg);
     const struct bytes token =
         text.size > 0 ? bytes_of(text.data, text.size) : bytes_of(last, strlen(last));

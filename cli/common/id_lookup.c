@@ -56,7 +56,7 @@ static void row_take(struct lookup *l, const struct source *from, const struct r
 static struct status source_search(struct lookup *l, struct client *c, const struct source *from,
                                    struct errmsg *msg)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct records rows = {.rows_count = 0};
     const struct query q = {.what = from->query,
                             .name = from == sources ? l->text : "",

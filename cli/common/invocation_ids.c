@@ -33,7 +33,7 @@ struct status id_list_put(struct id_list *l, struct id128 id)
 void id_list_close(struct id_list *l)
 {
     mem_free(l->items);
-    *l = (struct id_list){0};
+    *l = (struct id_list){};
 }
 
 /* A line without the blanks around it. */

@@ -68,7 +68,7 @@ static struct status content_digest(const struct package_entry *e, int fd, struc
                                     struct errmsg *msg)
 {
     static uint8_t piece[PIECE_BYTES];
-    struct digester all = {0};
+    struct digester all = {};
     struct status s = status_ok();
     meter_begin(e->path, "reading", e->size);
     for (ssize_t size; status_is_ok(s) && (size = file_read(fd, piece, sizeof piece)) != 0;) {
@@ -93,7 +93,7 @@ struct status large_file_digest(const struct package_list *list, const struct pa
         (void)snprintf(hex, DIGEST_STRING_BYTES, "%s", told);
         return status_ok();
     }
-    struct stat st = {0};
+    struct stat st = {};
     struct digest digest;
     char now[RECORD_BYTES] = "", kept[RECORD_BYTES + 1] = "";
     AUTO_CLOSE int fd = openat(list->root, e->path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);

@@ -40,7 +40,7 @@ void cli_namespace_warn(const struct cli *cli, struct client *c, const struct re
         strcmp(in, "cluster") == 0) {
         return;
     }
-    struct arena a = {0};
+    struct arena a = {};
     struct records all;
     struct errmsg ignored = {.text = ""};
     char space[NAME_BYTES_MAX + 1];

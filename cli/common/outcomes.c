@@ -202,7 +202,7 @@ static uint32_t wait_part(uint64_t until_us)
 static void release_lazily(struct client *c, struct id128 id)
 {
     char name[ID_STRING_BYTES];
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer;
     struct errmsg msg;
     struct pair lazy = {.key = "lazy", .value = "yes"};
@@ -222,7 +222,7 @@ int outcome_print(struct cli *cli, struct client *c, struct id128 id, uint64_t w
     uint64_t until_us = now_us() + wait_ms * 1000;
     bool told_blocked = false;
     for (bool last = false; !last;) {
-        struct arena a = {0};
+        struct arena a = {};
         struct message answer;
         struct errmsg msg = {.text = ""};
         const uint32_t part_ms = wait_ms == 0 ? 0 : wait_part(until_us);

@@ -50,7 +50,7 @@ static struct status start_check(const char *cert, struct errmsg *msg)
 static struct status ask(struct client *c, const struct context *k, uint32_t timeout_ms,
                          const struct pki_pair *request, struct errmsg *msg)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer;
     const struct message m = {.type = MESSAGE_RENEW, .renew = {.csr = request->cert_pem}};
     struct status s = client_ask(c, &m, timeout_ms, &a, &answer, msg);

@@ -309,8 +309,8 @@ void records_keep(const struct records *r, struct arena *a, struct buffer *rows)
 static struct status records_join(struct client *c, struct query q, uint32_t timeout_ms,
                                   struct arena *a, struct records *out, struct errmsg *msg)
 {
-    struct arena answer = {0};
-    struct buffer rows = {0};
+    struct arena answer = {};
+    struct buffer rows = {};
     struct status s = status_ok();
     const size_t bytes_max = a->bytes_max;
     a->bytes_max = SIZE_MAX / 2; /* PAGES_MAX bounds it. */
@@ -436,7 +436,7 @@ int cli_admin(struct cli *cli, const char *action, const char *name, struct pair
     if (c == NULL) {
         return code;
     }
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer;
     const struct message m = {
         .type = MESSAGE_ADMIN,

@@ -14,7 +14,7 @@ static void line_begin(FILE *out, const char *prefix)
 
 void single_points_print(FILE *out, struct client *c, const char *prefix)
 {
-    struct arena a = {0};
+    struct arena a = {};
     const struct records points = cli_rows(c, "single_points", "", HEALTH_ASK_MS, &a);
     const size_t count =
         records_find(&points, "kind", "everything") != NULL ? 0 : points.rows_count;

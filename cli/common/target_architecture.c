@@ -11,7 +11,7 @@ enum { TRY_MS = 3000 };
 
 static const struct architecture *ask_within(struct client *client, uint32_t timeout_ms)
 {
-    struct arena a = {0};
+    struct arena a = {};
     const struct records r = cli_rows(client, "cluster", "", timeout_ms, &a);
     const struct architecture *found = NULL;
     if (r.rows_count > 0) {

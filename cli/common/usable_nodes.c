@@ -6,7 +6,7 @@
 
 bool namespace_is_confined(struct client *c, const char *space)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct records r;
     struct errmsg ignored;
     const bool confined = status_is_ok(cli_records_ask(c, "namespace", space, &a, &r, &ignored)) &&

@@ -83,7 +83,7 @@ static struct status utf8_parse(struct bytes text, struct web_file *out, struct 
 /* Accepts what editors and PowerShell write: UTF-8 or UTF-16, with or without a byte order mark. */
 struct status web_file_parse(struct bytes text, struct web_file *out, struct errmsg *msg)
 {
-    struct buffer decoded = {0};
+    struct buffer decoded = {};
     const struct status s =
         status_is_ok(text_file_decode(text, &decoded))
             ? utf8_parse(bytes_of(decoded.data, decoded.size), out, msg)

@@ -10,7 +10,7 @@
 static struct status text_read(const char *path, struct buffer *out, struct errmsg *msg)
 {
     const size_t max = WEBHOOK_CA_BYTES_MAX;
-    struct buffer file = {0};
+    struct buffer file = {};
     struct status s = input_read(path, max, &file, msg);
     if (status_is_ok(s) &&
         (file.size > max || !status_is_ok(text_file_decode(bytes_of(file.data, file.size), out)))) {

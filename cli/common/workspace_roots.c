@@ -24,7 +24,7 @@ static const char *const locks[] = {
 /* NULL: the file is missing, too large or not text. */
 static json_t *text_read(const char *path)
 {
-    struct buffer raw = {0}, text = {0};
+    struct buffer raw = {}, text = {};
     struct errmsg ignored;
     struct stat st;
     const bool read = stat(path, &st) == 0 && S_ISREG(st.st_mode) &&

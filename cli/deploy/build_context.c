@@ -92,7 +92,7 @@ static struct status line_add(struct context_rules *r, const char *base, char *l
     line += strspn(line, BLANKS);
     const bool includes = line[0] == '!';
     line += includes;
-    struct buffer path = {0}, whole = {0};
+    struct buffer path = {}, whole = {};
     struct status s = pattern_translate(line + strspn(line, BLANKS), &path);
     if (status_is_ok(s) && path.size > 0) {
         s = buffer_printf(&whole, "/%s%.*s", base, (int)path.size - 1, (char *)path.data + 1);
@@ -143,7 +143,7 @@ static struct status rules_load(struct context_rules *r, const char *folder,
         r->file[0] = '\0';
         return status_ok();
     }
-    struct buffer raw = {0}, text = {0};
+    struct buffer raw = {}, text = {};
     struct status s = input_read(path, IGNORE_BYTES_MAX, &raw, msg);
     if (status_is_ok(s) && !status_is_ok(text_file_decode(bytes_of(raw.data, raw.size), &text))) {
         s = status_fail(msg, STATUS_INVALID, "%s: is not a text file in UTF-8 or UTF-16", r->file);
@@ -233,7 +233,7 @@ struct status build_context_list_all(const struct deployment *d, struct package_
 {
     const struct context_union u = {mem_must(mem_zalloc(d->functions_count, sizeof *u.each)),
                                     d->functions_count};
-    struct buffer restored = {0};
+    struct buffer restored = {};
     struct status s = status_ok();
     without.excludes = all_exclude;
     without.data = &u;
@@ -392,9 +392,9 @@ struct status build_context_describe(struct deployment *d, json_t *request, stru
         d->context_reads = mem_must(json_array());
     }
     (void)mem_must(json_array_extend(d->context_reads, reads) == 0 ? reads : NULL);
-    struct buffer restored = {0};
+    struct buffer restored = {};
     struct context_rules r = {.file = "", .restored = &restored, .reads = reads};
-    struct package_list list = {0};
+    struct package_list list = {};
     const struct package_omissions without = {.rules = bytes_of(d->omitted.data, d->omitted.size),
                                               .excludes = one_excludes,
                                               .data = &r,

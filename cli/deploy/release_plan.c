@@ -52,7 +52,7 @@ bool release_plan_take(struct deployment *d, int *code)
 /* What the function's last release means for this deploy. */
 static void last_warn(const struct deployment *d, const char *revision)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct records rows;
     struct errmsg ignored = {.text = ""};
     if (status_is_ok(cli_records_ask(d->client, "releases", d->spec.name, &a, &rows, &ignored)) &&
@@ -76,7 +76,7 @@ static void last_warn(const struct deployment *d, const char *revision)
 /* The leader's own rule is releases_check. */
 static void conflict_warn(const struct deployment *d)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct records rows;
     struct errmsg ignored = {.text = ""};
     if (status_is_ok(cli_records_ask(d->client, "function", d->spec.name, &a, &rows, &ignored)) &&

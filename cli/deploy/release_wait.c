@@ -147,7 +147,7 @@ static bool is_over(struct followed *f, const struct record *r, int *code)
 static struct status ask(struct client *client, struct followed *f, bool *over, int *code,
                          struct errmsg *msg)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct records rows;
     const struct status s = cli_records_ask(client, "releases", f->function, &a, &rows, msg);
     *over = status_is_ok(s) && is_over(f, rows.rows_count == 0 ? NULL : &rows.rows[0], code);
@@ -196,7 +196,7 @@ bool release_wait_for_promotion(struct client *client, const char *function)
 {
     bool promoting = true, awaited = true;
     while (promoting && awaited) {
-        struct arena a = {0};
+        struct arena a = {};
         struct records rows;
         struct errmsg ignored = {.text = ""};
         promoting =

@@ -32,7 +32,7 @@ bool reservation_query(const struct reservation *r, struct chunk_query query, st
 
 bool reservation_set(const struct reservation *r, uint64_t bytes, int *code)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct bytes none;
     const bool ok = bytes == 0 || reservation_query(r, (struct chunk_query){.reserve_bytes = bytes},
                                                     &a, &none, code);
@@ -42,7 +42,7 @@ bool reservation_set(const struct reservation *r, uint64_t bytes, int *code)
 
 void reservation_end(const struct reservation *r)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer;
     struct errmsg ignored = {.text = ""};
     const struct message m = {.type = MESSAGE_CHUNK_QUERY,

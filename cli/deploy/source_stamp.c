@@ -51,10 +51,10 @@ void source_scope_take(struct source_scope *out, struct deployment *d)
                                       .functions_count = d->functions_count,
                                       .context_reads = reads_join(d),
                                       .arena = d->arena};
-    d->arena = (struct arena){0};
+    d->arena = (struct arena){};
     if (!deployment_packs_modules(d)) {
         out->chosen.omitted = d->omitted;
-        d->omitted = (struct buffer){0};
+        d->omitted = (struct buffer){};
     }
 }
 
@@ -63,7 +63,7 @@ void source_scope_close(struct source_scope *scope)
     json_decref(scope->chosen.context_reads);
     buffer_close(&scope->chosen.omitted);
     arena_close(&scope->chosen.arena);
-    *scope = (struct source_scope){0};
+    *scope = (struct source_scope){};
 }
 
 static bool is_socket_or_modules(const void *data, const char *path, mode_t mode)
@@ -96,7 +96,7 @@ uint64_t source_stamp(const char *folder, const struct source_scope *scope,
     if (!status_is_ok(scope_list(folder, scope, &list, &msg))) {
         return hash_fnv1a(hash, msg.text, strlen(msg.text)); /* The run reports it, once. */
     }
-    struct stat output = {0}, errors = {0};
+    struct stat output = {}, errors = {};
     (void)fstat(STDOUT_FILENO, &output);
     (void)fstat(STDERR_FILENO, &errors);
     for (size_t i = 0; i < list.count; i++) {

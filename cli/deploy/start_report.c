@@ -115,7 +115,7 @@ static void snapshot_await(const struct deployment *d, const struct record *f, s
 
 void start_report(const struct deployment *d)
 {
-    struct arena a = {0};
+    struct arena a = {};
     const struct record *f = started_ask(d, &a);
     if (f != NULL && !record_is(f, "start_notice", "")) {
         start_wait_tell(d->spec.name, "%s", record_value(f, "start_notice"));

@@ -79,7 +79,7 @@ static bool on_log_data(void *data, const struct message *m)
 
 void start_wait_log_print(struct client *client, const char *function, const char *instance)
 {
-    struct log_tail tail = {0};
+    struct log_tail tail = {};
     struct errmsg ignored = {.text = ""};
     const struct logs request = {
         .selector = instance, .tail_lines = LOG_LINES, .tail_bytes = LOG_BYTES_MAX};
@@ -104,7 +104,7 @@ void start_wait_log_print(struct client *client, const char *function, const cha
 /* Only the history remembers failed starts under an earlier leader. */
 static bool has_failed(const struct waited *w)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct records history;
     struct errmsg ignored = {.text = ""};
     bool failed = false;
@@ -335,7 +335,7 @@ static bool restart_is_over(struct waited *w, const struct record *f, int *code)
 /* Asks once. What goes wrong with the question is no failure of the revision. */
 static bool ask(struct waited *w, uint32_t timeout_ms, int *code)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer;
     struct errmsg msg = {.text = ""};
     const struct message m = {.type = MESSAGE_QUERY,

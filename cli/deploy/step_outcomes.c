@@ -28,7 +28,7 @@ bool step_outcomes_ran(const struct deployment *d, const struct digest *key)
 bool step_outcomes_are_pending(const struct deployment *d)
 {
     char pin[IMAGE_REF_BYTES];
-    image_ref_format(LAYER_STEP_NAME, &(struct digest){{0}}, pin);
+    image_ref_format(LAYER_STEP_NAME, &(struct digest){}, pin);
     return strcmp(d->spec.image, pin) == 0;
 }
 

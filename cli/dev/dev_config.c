@@ -122,7 +122,7 @@ static struct status put_identity(const struct dev *d, const char *name, struct 
 static struct status scheduler_write(const struct dev *d, const struct daemon *k,
                                      struct errmsg *msg)
 {
-    struct buffer text = {0};
+    struct buffer text = {};
     struct status s = buffer_printf(&text, "cluster: %s\nid: %s\nlisten: 127.0.0.1:%d\n", DEV_NAME,
                                     k->name, k->port);
     if (status_is_ok(s)) {
@@ -184,7 +184,7 @@ static struct status put_member(const struct dev *d, const struct daemon *k, str
 
 static struct status agent_write(const struct dev *d, const struct daemon *k, struct errmsg *msg)
 {
-    struct buffer text = {0};
+    struct buffer text = {};
     struct sysinfo info;
     uint64_t memory =
         sysinfo(&info) == 0 ? (uint64_t)info.totalram * info.mem_unit : UINT64_C(1) << 30;
@@ -220,7 +220,7 @@ static struct status agent_write(const struct dev *d, const struct daemon *k, st
 
 struct status dev_web_write(const struct dev *d, const struct daemon *k, struct errmsg *msg)
 {
-    struct buffer text = {0};
+    struct buffer text = {};
     struct status s = put_member(d, k, &text);
     if (status_is_ok(s)) {
         s = buffer_printf(&text,

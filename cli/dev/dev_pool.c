@@ -27,7 +27,7 @@ static struct status pool_create(const struct dev *d, struct client *c, struct e
                                         .name = d->pool,
                                         .args = args,
                                         .args_count = sizeof args / sizeof args[0]}};
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer;
     struct status s = client_ask(c, &m, CLIENT_REQUEST_MS, &a, &answer, msg);
     if (status_is_ok(s)) {

@@ -63,7 +63,7 @@ static struct status stage_matches(const struct dev *d, const char *pattern, con
         path[used++] = *at;
     }
     (void)snprintf(path + used, sizeof path - used, "/%s", pattern);
-    glob_t found = {0};
+    glob_t found = {};
     struct status s = glob(path, GLOB_BRACE, NULL, &found) == 0
                           ? status_ok()
                           : status_fail(msg, STATUS_FAILED, "%s: not found", path);

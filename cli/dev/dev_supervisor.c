@@ -135,7 +135,7 @@ static void look(struct dev *d, bool all, struct watched *watched)
 static void supervise(struct dev *d, bool all)
 {
     const struct timespec pause = {.tv_nsec = LOOK_MS * 1000000L};
-    struct watched watched[DEV_DAEMONS_MAX] = {{0}};
+    struct watched watched[DEV_DAEMONS_MAX] = {};
     sigset_t signals;
     (void)sigemptyset(&signals);
     (void)sigaddset(&signals, SIGINT);

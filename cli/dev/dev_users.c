@@ -56,7 +56,7 @@ static struct status root_grant(struct client *c, const char *user, struct errms
                                             .name = user,
                                             .args = args,
                                             .args_count = sizeof args / sizeof args[0]}};
-    struct arena a = {0};
+    struct arena a = {};
     struct records bindings = {.rows_count = 0};
     struct status s = cli_records_within(c, has, ASK_MS, &a, &bindings, msg);
     arena_close(&a);

@@ -16,7 +16,7 @@ enum { TABLE_BYTES_MAX = 16 << 10 };
 
 void dev_walls_read(const char *table, struct dev_walls *out)
 {
-    *out = (struct dev_walls){0};
+    *out = (struct dev_walls){};
     for (const char *line = table; *line != '\0'; line += strspn(line, "\n")) {
         char name[32];
         char state[16];

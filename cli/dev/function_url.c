@@ -26,7 +26,7 @@ static bool token_file_find(const struct cli *cli, char out[CONFIG_PATH_BYTES_MA
 
 static bool url_is_pending(struct client *c, const char *function)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct records r = {.rows_count = 0};
     struct errmsg msg = {.text = ""};
     const bool answered = status_is_ok(cli_records_ask(c, "why", function, &a, &r, &msg));
@@ -45,7 +45,7 @@ void function_url_ask(struct cli *cli, struct client *c, const char *function,
     const bool is_dev = token_file_find(cli, path);
     out[0] = '\0';
     for (int left = ASKS_MAX; left > 0; left--) {
-        struct arena a = {0};
+        struct arena a = {};
         struct records r;
         struct errmsg msg = {.text = ""};
         const bool answered =
@@ -81,7 +81,7 @@ void function_url_open(struct cli *cli, const char *url, bool is_public,
 
 void function_url_warn(struct client *c, const char *function)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct records r = {.rows_count = 0};
     struct errmsg msg = {.text = ""};
     const bool answered = status_is_ok(cli_records_ask(c, "why", function, &a, &r, &msg));

@@ -45,7 +45,7 @@ struct status run_preview_serve(struct run_preview *p, const struct run_cluster 
                                 const struct function_spec *spec, const char *port,
                                 struct errmsg *msg)
 {
-    struct buffer route = {0};
+    struct buffer route = {};
     const struct status s = route_write(spec, &route);
     if (!status_is_ok(s) || (p->pid != 0 && bytes_equal(bytes_of(route.data, route.size),
                                                         bytes_of(p->route.data, p->route.size)))) {

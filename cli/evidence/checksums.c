@@ -192,7 +192,7 @@ struct status checksums_check(const char *directory, const char *subdirectory,
                               struct checksums *out, struct errmsg *msg)
 {
     struct listing l = {.directory = directory};
-    struct buffer stored = {0};
+    struct buffer stored = {};
     struct status s = stored_read(&l, &stored, msg);
     s = status_is_ok(s) ? listing_fill(&l, subdirectory, out, msg) : s;
     if (status_is_ok(s) &&

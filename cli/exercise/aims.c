@@ -102,7 +102,7 @@ static void instance_take(void *data, const struct record *row)
 {
     struct reading *r = data;
     struct trial *t = r->trial;
-    const struct aim *a = aim_get(r, record_value(row, "function"), &(struct record){0});
+    const struct aim *a = aim_get(r, record_value(row, "function"), &(struct record){});
     if (record_is(row, "state", "stopping")) {
         return;
     }

@@ -107,8 +107,8 @@ static void failure_describe(const struct command_run *r, int result, const char
 static bool command_look(struct checker *k, struct command_run *r, uint64_t now_us,
                          bool interrupted)
 {
-    siginfo_t ended = {0};
-    struct stat output = {0};
+    siginfo_t ended = {};
+    struct stat output = {};
     char text[ERRMSG_BYTES_MAX];
     (void)waitid(P_PID, (id_t)r->pid, &ended, WEXITED | WNOHANG | WNOWAIT);
     (void)fstat(r->errors, &output);

@@ -313,7 +313,7 @@ static void fault_run(struct conductor *c, size_t step)
     struct evidence evidence;
     evidence_init(&evidence, t, step, &c->observer.view);
     const struct traffic_mark mark =
-        function != NULL ? user_traffic_mark(c->link, function) : (struct traffic_mark){0};
+        function != NULL ? user_traffic_mark(c->link, function) : (struct traffic_mark){};
     if (!fault_order(c, step)) {
         return;
     }

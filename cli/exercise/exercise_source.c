@@ -90,7 +90,7 @@ static struct status path_find(struct arena *a, const char *word, const char **p
 struct status exercise_load(struct exercise *e, const char *word, struct errmsg *msg)
 {
     const char *path;
-    struct buffer text = {0};
+    struct buffer text = {};
     TRY(path_find(&e->arena, word, &path, msg));
     struct status s = input_read(path, YAMLDOC_BYTES_MAX, &text, msg);
     if (status_is_ok(s)) {

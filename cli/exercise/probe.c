@@ -37,7 +37,7 @@ static struct status act(struct client *c, struct admin admin, struct errmsg *ms
 /* Counts the ready nodes that the probe may use. Fails if reservations exclude all of them. */
 static struct status nodes_count(struct client *c, uint32_t *usable, struct errmsg *msg)
 {
-    struct arena a = {0};
+    struct arena a = {};
     const bool confined = namespace_is_confined(c, PROBE_NAMESPACE);
     const struct records r = cli_rows(c, "nodes", "", ASK_MS, &a);
     uint32_t ready = 0;
@@ -59,7 +59,7 @@ static struct status nodes_count(struct client *c, uint32_t *usable, struct errm
 /* Whether a later run uses the probe: this run may have been stopped or abandoned. */
 static bool is_in_use(struct client *c, const char *run)
 {
-    struct arena a = {0};
+    struct arena a = {};
     const struct records r = cli_rows(c, "exercises", "", ASK_MS, &a);
     bool used = false;
     for (size_t i = 0; i < r.rows_count; i++) {
@@ -82,7 +82,7 @@ static struct status denied(struct errmsg *msg)
 
 static struct status namespace_ensure(struct client *c, struct errmsg *msg)
 {
-    struct arena a = {0};
+    struct arena a = {};
     bool exists = cli_rows(c, "namespace", PROBE_NAMESPACE, ASK_MS, &a).rows_count > 0;
     arena_close(&a);
     if (exists) {
@@ -122,7 +122,7 @@ static struct status deploy(struct cli *cli, struct trial *t, uint32_t nodes, st
         trial_text(t, "%s/share/skep/probe%s", dirname(dirname(program)), nodes > 0 ? "" : "-web");
     struct deployment d;
     int code = CLI_DONE;
-    if (!deployment_open(&d, cli, folder, (struct deployment_choice){0}, &code)) {
+    if (!deployment_open(&d, cli, folder, (struct deployment_choice){}, &code)) {
         return status_fail(msg, STATUS_IO, "cannot read the probe function in %s", folder);
     }
     bool intact = nodes > 0 ? d.spec.env_count == 1 && strcmp(d.spec.name, PROBE_FUNCTION) == 0
@@ -166,7 +166,7 @@ bool probe_web_slots(struct client *c, uint32_t within_ms, uint64_t *slots)
 {
     bool known = false;
     for (uint32_t ms = 0; ms <= within_ms && (!known || *slots > 0); ms += PAUSE_MS) {
-        struct arena a = {0};
+        struct arena a = {};
         client_pause(c, PAUSE_MS);
         const struct records r = cli_rows(c, "instances", PROBE_WEB, ASK_MS, &a);
         known = r.code == STATUS_OK;

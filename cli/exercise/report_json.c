@@ -109,7 +109,7 @@ static void steps_put(json_t *list, const struct trial *t, const struct findings
 {
     for (size_t i = 0; i < t->steps_count; i++) {
         const struct trial_step *s = &t->steps[i];
-        const struct outage recovery = f != NULL ? f->recovery[i] : (struct outage){0};
+        const struct outage recovery = f != NULL ? f->recovery[i] : (struct outage){};
         bool waits = s->step->fault == STEP_WAIT;
         json_t *o = item(list);
         put(o, "step", number(i + 1));

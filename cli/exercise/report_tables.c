@@ -201,7 +201,7 @@ static void steps_rows(struct report *r)
     const struct trial *t = r->trial;
     for (size_t i = 0; i < t->steps_count; i++) {
         const struct trial_step *s = &t->steps[i];
-        const struct outage o = r->findings != NULL ? r->findings->recovery[i] : (struct outage){0};
+        const struct outage o = r->findings != NULL ? r->findings->recovery[i] : (struct outage){};
         bool waits = s->step->fault == STEP_WAIT, held = s->ended_us > s->begun_us;
         const char *effect = !s->ordered      ? "not reached"
                              : waits          ? s->evidence

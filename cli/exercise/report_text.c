@@ -42,7 +42,7 @@ static void widths_fit(size_t *widths, const char *const *cells)
 
 static void table_print(FILE *to, const struct report_table *t)
 {
-    size_t widths[REPORT_COLUMNS_MAX] = {0};
+    size_t widths[REPORT_COLUMNS_MAX] = {};
     widths_fit(widths, t->headings);
     for (size_t i = 0; i < t->count; i++) {
         widths_fit(widths, t->rows[i].cells);

@@ -45,7 +45,7 @@ struct theft {
 static struct status act(struct client *c, struct admin admin, struct pki_token *token,
                          struct errmsg *msg)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer;
     const char *text, *leader;
     struct status s = client_ask(c, &(struct message){.type = MESSAGE_ADMIN, .admin = admin},
@@ -101,7 +101,7 @@ static struct status identity_join(struct theft *f, struct join_result *out, str
 /* A field of the answer's first row; "" without one. */
 static const char *field_ask(struct client *c, struct trial *t, struct query q, const char *key)
 {
-    struct arena a = {0};
+    struct arena a = {};
     const struct records r = cli_rows(c, q.what, q.name, ASK_MS, &a);
     const char *text = trial_text(t, "%s", r.rows_count > 0 ? record_value(r.rows, key) : "");
     arena_close(&a);

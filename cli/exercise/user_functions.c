@@ -277,7 +277,7 @@ static void row_take(void *data, const struct record *row)
 void user_functions_read(struct user_functions *u, struct trial *t, struct leader_link *link,
                          uint64_t term, uint32_t timeout_ms)
 {
-    struct buffer nodes = {0};
+    struct buffer nodes = {};
     u->is_new_term = u->is_new_term || (u->term != 0 && u->term != term);
     u->term = term;
     const struct query q = {.what = "outages",

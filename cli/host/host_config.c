@@ -62,7 +62,7 @@ static struct status labels_put(struct config_edit *e, const char *path,
                                 const struct host_wish *wish, struct errmsg *msg)
 {
     struct agent_config *c;
-    struct buffer text = {0};
+    struct buffer text = {};
     bool all = true;
     TRY(agent_config_load(path, &c, msg));
     for (size_t i = 0; i < wish->labels_count; i++) {
@@ -104,7 +104,7 @@ static struct status loopback_put(struct config_edit *e, const struct host_route
                                   struct errmsg *msg)
 {
     const struct yamlnode *list = yamldoc_find(config_edit_doc(e), "schedulers");
-    struct buffer text = {0};
+    struct buffer text = {};
     struct status s = buffer_printf(&text, "[\"%s\"", local->loopback);
     bool listed = false;
     for (const struct yamlnode *n = list != NULL ? list->first : NULL; n != NULL; n = n->next) {

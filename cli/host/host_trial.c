@@ -29,7 +29,7 @@ static json_t *report_get(const struct host *h, const struct host_trial *trial)
         argv[count++] = trial->config;
     }
     argv[count] = trial->quick ? "--quick" : NULL;
-    struct child child = {0};
+    struct child child = {};
     struct errmsg msg = {"skep-agent check printed no report"};
     json_t *report = status_is_ok(child_run(&child, argv, -1, &msg))
                          ? json_loadb((const char *)child.text.data, child.text.size, 0, NULL)

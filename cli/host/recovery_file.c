@@ -89,7 +89,7 @@ struct status recovery_file_parse(struct bytes text, int64_t now_s, struct recov
 
 struct status recovery_file_read(const char *path, struct recovery_file *out, struct errmsg *msg)
 {
-    struct buffer text = {0};
+    struct buffer text = {};
     struct status s = input_read(path, RECOVERY_BYTES_MAX, &text, msg);
     if (status_is_ok(s)) {
         s = recovery_file_parse(bytes_of(text.data, text.size), (int64_t)time(NULL), out, msg);

@@ -282,7 +282,7 @@ struct status image_loose_open(const char *folder, struct image_built *image, st
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     *image->loose = (struct image_loose){.tree = fd_steal(&tree), .arena.bytes_max = SIZE_MAX / 2};
-    __attribute__((cleanup(listing_close))) struct layer_listing listing = {0};
+    __attribute__((cleanup(listing_close))) struct layer_listing listing = {};
     TRY(layer_image_read(image->fd, &listing, &image->bytes, msg));
     return places_find(image, &listing, msg);
 }

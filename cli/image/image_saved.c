@@ -53,7 +53,7 @@ static struct status lists_save(const char *folder, const struct image_built *im
                                 struct errmsg *msg)
 {
     const struct image_map *m = &image->content;
-    struct buffer all = {0}, list = {0};
+    struct buffer all = {}, list = {};
     struct digest sum;
     struct status s = status_ok();
     for (uint32_t i = 0; i < image_map_lists(m) && status_is_ok(s); i++) {
@@ -89,7 +89,7 @@ static struct status lists_take(struct image_built *image, struct bytes lists)
 
 static bool lists_load(const char *folder, struct image_built *image)
 {
-    struct buffer all = {0};
+    struct buffer all = {};
     struct digest sum;
     bool good = file_load(folder, LISTS_FILE, LISTS_BYTES_MAX, &all) && all.size > sizeof sum;
     const struct bytes lists = bytes_of(all.data, good ? all.size - sizeof sum : 0);
@@ -105,7 +105,7 @@ static bool lists_load(const char *folder, struct image_built *image)
 static struct status run_save(const char *folder, struct image_run run, struct errmsg *msg)
 {
     struct image_spec spec = {.run = &run, .run_count = 1};
-    struct buffer data = {0};
+    struct buffer data = {};
     struct status s = message_encode(
         &(struct message){.type = MESSAGE_IMAGE_PUT, .image_put = {.spec = &spec}}, &data);
     s = status_is_ok(s) ? file_save(folder, "run", bytes_of(data.data, data.size), msg) : s;
@@ -120,7 +120,7 @@ static struct status run_load(const char *folder, struct image_built *image, str
     if (fd < 0) {
         return errno == ENOENT ? status_ok() : file_error(msg, "read the image in", folder);
     }
-    struct buffer data = {0};
+    struct buffer data = {};
     struct message m;
     const bool good =
         file_read_all(fd, OCI_JSON_BYTES_MAX, &data) &&
@@ -153,7 +153,7 @@ struct status image_saved_write(const char *folder, const struct image_built *im
 struct status image_saved_config(const char *folder, struct arena *a, struct oci_config *out,
                                  struct errmsg *msg)
 {
-    struct buffer text = {0};
+    struct buffer text = {};
     struct status s = file_load(folder, "config", OCI_JSON_BYTES_MAX, &text)
                           ? status_ok()
                           : file_error(msg, "read", "config");

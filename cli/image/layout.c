@@ -314,7 +314,7 @@ static bool has(int folder, const char *name)
 /* A root may have a manifest.json of its own. */
 static enum layout_form manifest_form(int folder)
 {
-    struct buffer json = {0};
+    struct buffer json = {};
     enum oci_json kind = OCI_JSON_OTHER;
     if (has(folder, "manifest.json") &&
         status_is_ok(document_read(folder, "manifest.json", &json, NULL))) {

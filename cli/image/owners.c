@@ -96,7 +96,7 @@ static struct status entry_write(void *data, const char *name, const struct erof
 struct status owners_write(struct owners *o, int root, int image, struct errmsg *msg)
 {
     struct erofs packed;
-    struct erofs_inode top = {0};
+    struct erofs_inode top = {};
     TRY(erofs_open(&packed, image, &top, msg));
     return erofs_list(&packed, &top, entry_write, &(struct walk){o, &packed, root});
 }

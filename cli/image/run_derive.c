@@ -136,7 +136,7 @@ static struct status settings_mark(struct image_unpack *u, const struct oci_conf
                                    struct errmsg *msg)
 {
     static const char name[] = ".skep-image";
-    struct buffer text = {0};
+    struct buffer text = {};
     struct digest digest;
     char hex[DIGEST_STRING_BYTES];
     struct status s = settings_list(c, &text);

@@ -176,7 +176,7 @@ static struct status entry_count(void *data, const char *name, const struct erof
 static struct status image_check(const struct tree_drain *d, const char *image, struct errmsg *msg)
 {
     struct census c = {.large_names = 0};
-    struct erofs_inode root = {0};
+    struct erofs_inode root = {};
     AUTO_CLOSE int fd = open(image, O_RDONLY | O_CLOEXEC);
     if (fd < 0) {
         return file_error(msg, "open", image);

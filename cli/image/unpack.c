@@ -580,7 +580,7 @@ static struct status folder_read(struct image_unpack *u, struct archive *a, cons
                                  struct errmsg *msg)
 {
     size_t skip = strlen(folder);
-    struct stat top = {0};
+    struct stat top = {};
     (void)stat(folder, &top); /* libarchive reports a failure. */
     if (archive_read_disk_set_symlink_physical(a) != ARCHIVE_OK ||
         archive_read_disk_set_behavior(a, ARCHIVE_READDISK_NO_XATTR | ARCHIVE_READDISK_NO_ACL |

@@ -91,7 +91,7 @@ char *words_join(struct build *b, const struct words *w)
 
 struct words build_lines(struct build *b, const char *text)
 {
-    struct words lines = {0};
+    struct words lines = {};
     char *rest = build_text(b, "%s", text);
     for (char *line; (line = strsep(&rest, "\n")) != NULL;) {
         line += strspn(line, " \t");
@@ -166,7 +166,7 @@ struct build_part *build_part_add(struct build *b, const char *label, const char
 
 char *build_json_text(struct build *b, const json_t *value)
 {
-    struct buffer json = {0};
+    struct buffer json = {};
     const struct status s = buffer_append_json(&json, value, JSON_SORT_KEYS | JSON_ENCODE_ANY);
     (void)mem_must(status_is_ok(s) ? b : NULL);
     char *text = build_text(b, "%.*s", (int)json.size, (const char *)json.data);
@@ -234,8 +234,8 @@ struct status build_read_raw(struct build *b, const char *path, struct bytes *ou
 
 struct status build_read(struct build *b, const char *path, char **text)
 {
-    struct bytes raw = {0};
-    struct buffer decoded = {0};
+    struct bytes raw = {};
+    struct buffer decoded = {};
     TRY(build_read_raw(b, path, &raw));
     const struct status s = text_file_decode(raw, &decoded);
     char *to = mem_must(arena_zalloc(&b->project->arena, decoded.size + 1, 1));
@@ -282,7 +282,7 @@ struct status build_write(struct build *b, const char *path, const char *text)
 {
     struct stat old;
     const char *to = build_path(b, path), *fresh = build_text(b, "%s.%d.tmp", to, (int)getpid());
-    AUTO_DRAFT struct file_draft d = {0};
+    AUTO_DRAFT struct file_draft d = {};
     const bool written = file_draft_open(&d, AT_FDCWD, to, fresh, 0666) &&
                          (stat(to, &old) != 0 || fchmod(d.fd, old.st_mode & 0777) == 0) &&
                          file_draft_commit(&d, bytes_of(text, strlen(text)), FILE_UNSYNCED);
@@ -296,7 +296,7 @@ static int by_text(const void *a, const void *b)
 
 struct words build_list(struct build *b, const char *folder)
 {
-    struct words paths = {0};
+    struct words paths = {};
     DIR *dir = opendir(folder);
     for (const struct dirent *e; dir != NULL && (e = readdir(dir)) != NULL;) {
         if (strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0) {
@@ -376,7 +376,7 @@ static void tool_follow(const struct deployment *d, pid_t pid, int from, struct 
 struct status build_run(struct build *b, const char *tool, const char *folder,
                         const struct words *command)
 {
-    struct words argv = {0};
+    struct words argv = {};
     /* A package's own build script must not find the deployer's token. */
     WORDS_ADD(b, &argv, "/usr/bin/env", "--unset=SKEP_TOKEN", "--unset=SKEP_TOKEN_FILE", "--chdir",
               folder);
@@ -409,7 +409,7 @@ struct status build_run(struct build *b, const char *tool, const char *folder,
 
 char *build_ask(struct build *b, const char *const *argv)
 {
-    struct child c = {0};
+    struct child c = {};
     struct errmsg ignored;
     char *text = status_is_ok(child_run(&c, argv, -1, &ignored))
                      ? build_text(b, "%s", (const char *)c.text.data)
@@ -421,8 +421,8 @@ char *build_ask(struct build *b, const char *const *argv)
 struct status build_python(struct build *b, const char *program, const char *const *words,
                            char **out)
 {
-    struct words argv = {0};
-    struct child c = {0};
+    struct words argv = {};
+    struct child c = {};
     /* Without -I, so that a pip in the user's own directory is found. */
     WORDS_ADD(b, &argv, "/usr/bin/env", "--chdir=/", "python3", "-E", "-B", "-X", "utf8", "-c",
               program);
@@ -462,7 +462,7 @@ static void compiler_follow(struct build *b, int taken)
 struct status build_compile(struct build *b, const char *python, const char *const *trees,
                             const char *target)
 {
-    struct words argv = {0};
+    struct words argv = {};
     /* Before Python 3.11, the bytecode of a set depends on the seed, which -I would ignore. */
     WORDS_ADD(b, &argv, "/usr/bin/env", "--chdir=/");
     for (char **v = environ; *v != NULL; v++) {

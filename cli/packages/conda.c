@@ -191,7 +191,7 @@ static struct status lock_export(struct build *b)
 static struct status record_trim(struct build *b, const char *path)
 {
     static const char *const kept[] = {"name", "version", "build", "subdir"};
-    struct buffer text = {0};
+    struct buffer text = {};
     json_t *record = json_load_file(path, 0, NULL), *trimmed = mem_must(json_object());
     for (size_t i = 0; i < sizeof kept / sizeof kept[0]; i++) {
         (void)json_object_set(trimmed, kept[i], json_object_get(record, kept[i]));
@@ -247,7 +247,7 @@ static struct status specs_write(struct build *b, const char **path)
 
 static struct status conda_install(struct build *b)
 {
-    struct words command = {0};
+    struct words command = {};
     const char *specs;
     TRY(build_need_tool(b, "micromamba", MICROMAMBA_ADVICE));
     TRY(specs_write(b, &specs));

@@ -34,7 +34,7 @@ static const char *expanded(struct build *b, const char *text)
 
 struct words conda_channels_expand(struct build *b)
 {
-    struct words channels = {0};
+    struct words channels = {};
     for (size_t i = 0; i < b->options.count; i++) {
         const char *channel = expanded(b, b->options.items[i]), *left = strstr(channel, "${");
         const char *variable =

@@ -80,7 +80,7 @@ static struct words mirrors_find(struct build *b, const char *suite)
                                              "Component: main", NULL});
     }
     const struct words lines = build_lines(b, said != NULL ? said : "");
-    struct words mirrors = {0};
+    struct words mirrors = {};
     for (size_t i = 0; i < lines.count; i++) {
         bool wanted = strstr(lines.items[i], build_text(b, " %s ", suite)) != NULL ||
                       strstr(lines.items[i], build_text(b, " %s-updates ", suite)) != NULL ||
@@ -118,7 +118,7 @@ static struct status settings_write(struct build *b, const char *folder,
 /* NAME=VERSION for each package of dpkg's status file. */
 static struct status lock_of_status(struct build *b, const char *path)
 {
-    struct words pins = {0};
+    struct words pins = {};
     const char *name = "";
     char *rest;
     TRY(build_read(b, path, &rest));
@@ -136,9 +136,9 @@ static struct status lock_of_status(struct build *b, const char *path)
 /* log: NULL, or the file that gets the output of a dry run. */
 static struct status bootstrap(struct build *b, const struct words *packages, const char *log)
 {
-    struct words command = {0};
+    struct words command = {};
     const char *suite = own_suite(b), *folder = build_text(b, "%s/run", b->work);
-    const struct words mirrors = suite != NULL ? mirrors_find(b, suite) : (struct words){0};
+    const struct words mirrors = suite != NULL ? mirrors_find(b, suite) : (struct words){};
     TRY(settings_write(b, folder, &mirrors));
     /* With a fixed date the archive is reproducible, and bytecode is checked by hash. */
     WORDS_ADD(b, &command, "SOURCE_DATE_EPOCH=315619200", "mmdebstrap", "--variant=essential",

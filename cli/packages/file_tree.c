@@ -73,7 +73,7 @@ static bool entry_hash(EVP_MD_CTX *hash, const FTSENT *e, const char *name)
 /* Without SHA instructions, BLAKE2b is twice as fast. OpenSSL lacks it in FIPS mode. */
 struct status file_tree_hash(const char *path, struct digest *out, struct errmsg *msg)
 {
-    uint8_t sum[EVP_MAX_MD_SIZE] = {0};
+    uint8_t sum[EVP_MAX_MD_SIZE] = {};
     EVP_MD_CTX *hash = mem_must(EVP_MD_CTX_new());
     const bool begun = EVP_DigestInit_ex(hash, EVP_blake2b512(), NULL) == 1 ||
                        EVP_DigestInit_ex(hash, EVP_sha512(), NULL) == 1;

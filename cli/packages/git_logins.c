@@ -121,11 +121,11 @@ void git_logins_close(struct build *b)
         return;
     }
     const struct errmsg why = *b->msg;
-    struct words told = {0};
+    struct words told = {};
     shown_warn(b, "shown", NULL, &told);
     shown_warn(b, "shown-by-git", ".gitmodules or Git's configuration", &told);
     /* After a failure, the directory is removed with b->work. */
     (void)!status_is_ok(package_remove(folder_of(b), b->msg));
-    b->environment = (struct words){0};
+    b->environment = (struct words){};
     *b->msg = why;
 }

@@ -137,7 +137,7 @@ static struct status command_run(struct deployment *d, struct build *b, const ch
     AUTO_CLOSE int archive = open(BUILDER_ARCHIVE_FILE, O_RDONLY | O_CLOEXEC);
     /* The hub's client reads none of the large files. */
     json_t *files = b->ecosystem != &ecosystem_models ? builder_preamble_get("files") : NULL;
-    struct buffer line = {0};
+    struct buffer line = {};
     const struct status written = builder_preamble_write(files, NULL, archive, &line);
     order = line.size > 0 ? build_text(b, "%.*s%s", (int)line.size, line.data, order) : order;
     buffer_close(&line);

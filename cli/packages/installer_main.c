@@ -73,7 +73,7 @@ static struct status order_take(struct installer *n)
     ecosystem_begin(&n->build, &n->project, (enum package_set)set, &n->msg);
     ecosystem_begin(&n->conda, &n->project, SET_CONDA, &n->msg);
     if (set == SET_IMAGE && order_text(n, "image") != NULL) { /* It may be a Dockerfile's. */
-        n->build.named = (struct words){0};
+        n->build.named = (struct words){};
         words_add(&n->build, &n->build.named, order_text(n, "image"));
     }
     n->build.survey_only = json_is_true(json_object_get(n->order, "survey_only"));

@@ -21,7 +21,7 @@ static const char *name_of(const char *path)
 static struct words entries(struct build *b, const char *folder, const char *pattern)
 {
     struct stat st;
-    struct words matching = {0};
+    struct words matching = {};
     const struct words all =
         lstat(folder, &st) == 0 && S_ISDIR(st.st_mode) ? build_list(b, folder) : matching;
     for (size_t i = 0; i < all.count; i++) {
@@ -55,7 +55,7 @@ static void wheel_add(struct search *s, const char *site, const char *info)
 {
     struct build *b = s->build;
     const char *name = build_text(b, "%.*s", (int)strcspn(name_of(info), "-"), name_of(info));
-    struct words paths = {0};
+    struct words paths = {};
     char *record = NULL;
     (void)!status_is_ok(build_read(b, build_text(b, "%s/RECORD", info), &record));
     for (char *line; (line = strsep(&record, "\n")) != NULL;) {

@@ -33,7 +33,7 @@ static int by_text(const void *a, const void *b)
 
 static struct status models_inputs(struct build *b)
 {
-    struct words names = {0};
+    struct words names = {};
     qsort(b->named.items, b->named.count, sizeof *b->named.items, by_text);
     for (size_t i = 0, size; i < b->named.count; i++) {
         const char *entry = b->named.items[i], *name = text_before(b, entry, "@ ");
@@ -78,7 +78,7 @@ static struct status client_run(struct build *b, const char *step, const char *s
                                 const char *tree)
 {
     const char *client = build_text(b, "%s/client", b->work);
-    struct words command = {0};
+    struct words command = {};
     char *error = NULL;
     TRY(access(client, F_OK) == 0 ? status_ok()
                                   : status_prefix(b->msg, uv_install_tool(b, client, WORDS(CLIENT)),
@@ -164,7 +164,7 @@ static void layer_add(struct build *b, const char *entry, const struct model_sec
                       const struct weight_model *split, size_t layer)
 {
     const char *name = text_before(b, entry, "@ ");
-    struct words recipe = {0}, blobs = {0};
+    struct words recipe = {}, blobs = {};
     bool has_only_blobs = layer > 0;
     uint64_t bytes = 0;
     words_add(b, &recipe,

@@ -188,7 +188,7 @@ static void root_check(struct build *b)
         shown = root != NULL ? build_text(b, "%s../", shown) : shown;
         const char *lock = root != NULL ? lock_find(b, root) : NULL;
         json_auto_t *manifest = NULL;
-        struct words patterns = {0};
+        struct words patterns = {};
         if (lock != NULL &&
             status_is_ok(node_manifest_read(b, build_text(b, "%spackage.json", root), &manifest)) &&
             status_is_ok(patterns_read(b, root, manifest, &patterns)) &&
@@ -341,7 +341,7 @@ static struct status tool_find(struct build *b, const json_t *manifest)
 static struct status members_read(struct build *b, const json_t *manifest)
 {
     struct node_build *n = b->own;
-    struct words patterns = {0};
+    struct words patterns = {};
     TRY(patterns_read(b, n->home, manifest, &patterns));
     if (patterns.count > 0) {
         members_find(b, &patterns, "", 1);

@@ -30,11 +30,11 @@ static bool is_link(const char *path)
 static struct words names_in(struct build *b, const char *modules)
 {
     const struct words entries = build_list(b, modules);
-    struct words names = {0};
+    struct words names = {};
     for (size_t i = 0; i < entries.count; i++) {
         const char *name = entries.items[i] + strlen(modules) + 1;
         const struct words scoped =
-            name[0] == '@' ? build_list(b, entries.items[i]) : (struct words){0};
+            name[0] == '@' ? build_list(b, entries.items[i]) : (struct words){};
         for (size_t k = 0; k < scoped.count; k++) {
             words_add(b, &names, scoped.items[k] + strlen(modules) + 1);
         }
@@ -109,8 +109,8 @@ static void gyp_files_remove(struct build *b, const char *folder)
 
 static struct status scripts_run(struct build *b, const char *copy)
 {
-    struct scripts found = {.allowed = {0}};
-    struct words command = {0};
+    struct scripts found = {.allowed = {}};
+    struct words command = {};
     scripts_find(b, b->tree, 0, &found);
     if (found.skipped.count > 0) {
         const char *names = found.skipped.items[0];

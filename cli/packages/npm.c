@@ -45,7 +45,7 @@ static struct status paths_copy(struct build *b, const char *copy)
     static const char *const used[] = {"patches",       ".pnpmfile.cjs", ".yarn/releases",
                                        ".yarn/plugins", ".yarn/patches", ".yarn/cache"};
     const struct node_build *n = b->own;
-    struct words command = {0};
+    struct words command = {};
     WORDS_ADD(b, &command, "cp", "--recursive", "--dereference", "--parents", "--force",
               "--target-directory", copy, "--");
     const size_t head = command.count;
@@ -64,7 +64,7 @@ static struct status members_copy(struct build *b, const char *copy)
 {
     const struct node_build *n = b->own;
     const char *archive = build_text(b, "%s/members.tar", b->work);
-    struct words pack = {0}, unpack = {0};
+    struct words pack = {}, unpack = {};
     WORDS_ADD(b, &pack, "tar", "--create", "--dereference", "--ignore-failed-read",
               "--exclude=node_modules", "--exclude=.git", "--file", archive, "--");
     words_add_all(b, &pack, n->members.items);
@@ -100,7 +100,7 @@ static struct status tool_fetch(struct build *b, const char **path)
 {
     const struct node_build *n = b->own;
     const char *folder = build_text(b, "%s/tool", b->work);
-    struct words command = {0};
+    struct words command = {};
     TRY(build_need_tool(b, "npm", NPM_ADVICE));
     TRY(mkdir(folder, 0700) == 0 ? status_ok() : build_file_fail(b, folder));
     TRY(project_has(b, ".npmrc") ? text_copy(b, ".npmrc", folder) : status_ok());
@@ -132,7 +132,7 @@ static struct status npm_install(struct build *b)
     const char *copy = build_text(b, "%s/function", b->work);
     const char *lock =
         build_text(b, "%s/%s", copy, native != NULL ? native->lock_name : "package-lock.json");
-    struct words command = {0};
+    struct words command = {};
     char *text;
     const char *path = NULL;
     TRY(native != NULL && n->tool_package != NULL ? tool_fetch(b, &path)
@@ -141,7 +141,7 @@ static struct status npm_install(struct build *b)
     TRY(copy_make(b, copy));
     TRY(b->lock != NULL ? build_write(b, lock, b->lock) : status_ok());
     if (native != NULL && native->relock != NULL) {
-        struct words first = {0};
+        struct words first = {};
         WORDS_ADD(b, &first, path);
         words_add_all(b, &first, native->relock);
         TRY(build_run(b, tool, copy, &first));

@@ -149,7 +149,7 @@ static struct status rest_make(struct build *b)
 
 static struct status missing_make(struct build *b)
 {
-    struct words trees = {0};
+    struct words trees = {};
     for (size_t i = 0; i < b->parts_count; i++) {
         const struct build_part *part = &b->parts[i];
         const char *tree = parts_tree(b, i);

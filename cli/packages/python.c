@@ -137,7 +137,7 @@ static struct status python_inputs(struct build *b)
 {
     const struct project *project = b->project;
     struct python_build *p = mem_must(arena_zalloc(&b->project->arena, 1, sizeof *p));
-    struct words wanted = {0};
+    struct words wanted = {};
     *p = (struct python_build){.package = "null", .place = ""};
     b->own = p;
     TRY(python_version_settle(b));

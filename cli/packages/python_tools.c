@@ -140,7 +140,7 @@ static struct status tool_run(struct build *b, const char *venv, const char *hom
                               const char *const *words)
 {
     const struct python_build *p = b->own;
-    struct words command = {0};
+    struct words command = {};
     WORDS_ADD(b, &command, "--unset=CONDA_DEFAULT_ENV", "--unset=UV_FROZEN",
               "--unset=UV_SYSTEM_PYTHON", "--unset=PYTHONPATH",
               build_text(b, "VIRTUAL_ENV=%s", venv),
@@ -161,7 +161,7 @@ static struct status tool_run(struct build *b, const char *venv, const char *hom
 static struct status venv_make(struct build *b, const char *venv)
 {
     struct python_build *p = b->own;
-    struct words command = {0};
+    struct words command = {};
     const char *version = b->project->python_version;
     if (p->program != NULL) {
         WORDS_ADD(b, &command, p->program, "-IB", "-m", "venv", "--without-pip", venv);
@@ -182,7 +182,7 @@ static struct status directories_install(struct build *b, const char *venv, cons
 {
     const struct python_build *p = b->own;
     const char *mirror = build_text(b, "%s/mirror", b->work);
-    struct words paths = {0}, command = {0};
+    struct words paths = {}, command = {};
     for (const char *path; (path = strsep(&listed, "\n")) != NULL;) {
         if (path[0] != '\0' && (strcmp(path, home) != 0 || p->pyproject == NULL)) {
             /* uv also reads the pyproject.toml above a directory. */
@@ -202,7 +202,7 @@ static struct status directories_install(struct build *b, const char *venv, cons
 /* Without an index, uv can only confirm that the dependencies are installed. */
 static struct status pylock_check(struct build *b, const char *venv, const char *home)
 {
-    struct words command = {0};
+    struct words command = {};
     WORDS_ADD(b, &command, "pip", "install", "--dry-run", "--no-index", "--no-sources",
               "--requirement", "pyproject.toml");
     return status_is_ok(tool_run(b, venv, home, command.items))

@@ -109,7 +109,7 @@ struct status python_version_settle(struct build *b)
         p->python_version = named != NULL ? named : p->python_version;
     }
     if (p->python_version == NULL) {
-        struct wish w = {0};
+        struct wish w = {};
         TRY(wish_read(b, &w));
         p->python_version = w.named != NULL ? w.named : w.own;
     }
@@ -157,7 +157,7 @@ static struct status default_choose(struct build *b, const struct wish *w,
 
 struct status python_version_choose(struct build *b, const struct words *nodes, bool *from_conda)
 {
-    struct wish w = {0};
+    struct wish w = {};
     TRY(wish_read(b, &w));
     enum conda_use use = w.named != NULL && nodes->count > 0 ? CONDA_IF_INSTALLED : CONDA_NO;
     b->project->python_version = w.named;

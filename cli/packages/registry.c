@@ -53,7 +53,7 @@ static const char *repository_of(struct build *b, const char *reference)
 
 static struct status manifest_fetch(struct build *b, const char *reference, struct bytes *out)
 {
-    struct child c = {0};
+    struct child c = {};
     TRY(build_need_tool(b, "skopeo", ADVICE));
     const struct status s = child_run(&c,
                                       WORDS("skopeo", "inspect", "--raw", "--retry-times=2",
@@ -124,7 +124,7 @@ static uint64_t image_bytes_min(const struct oci_manifest *manifest)
 struct status registry_survey(struct build *b)
 {
     struct arena *arena = &b->project->arena;
-    struct bytes json = {0};
+    struct bytes json = {};
     TRY(top_fetch(b, &json));
     for (int depth = 0; depth < OCI_INDEX_DEPTH_MAX && oci_json_kind(json) != OCI_JSON_MANIFEST;
          depth++) {
@@ -234,7 +234,7 @@ static struct status registry_install(struct build *b)
         return mkdir(b->tree, 0700) == 0 ? status_ok() : build_file_fail(b, b->tree);
     }
     const struct oci_manifest *surveyed = b->own;
-    struct words command = {0};
+    struct words command = {};
     TRY(build_need_tool(b, "skopeo", ADVICE));
     TRY(b->lock == NULL ? registry_lock_make(b) : status_ok());
     const char *pinned = build_lines(b, b->lock).items[0];

@@ -66,7 +66,7 @@ static const char *line_join(struct build *b, const struct words *lines, size_t 
 struct words requirements_lines(struct build *b, const char *text)
 {
     const struct words lines = build_lines(b, text);
-    struct words joined = {0};
+    struct words joined = {};
     for (size_t i = 0; i < lines.count; i++) {
         words_add(b, &joined, line_join(b, &lines, &i));
     }

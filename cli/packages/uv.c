@@ -85,7 +85,7 @@ static struct status plan_write(struct build *b, const char *path, const struct 
 
 static struct status step_run(struct build *b, const struct step *step)
 {
-    struct words command = {0};
+    struct words command = {};
     const char *plan = build_text(b, "%s/plan.json", b->work);
     char *text;
     TRY(plan_write(b, plan, step));

@@ -147,7 +147,7 @@ static struct status credentials_make(struct pool_runner *r, const char *machine
     const struct message m = {
         .type = MESSAGE_ADMIN,
         .admin = {.action = "pool.token", .name = machine, .args = args, .args_count = 2}};
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer;
     bool answered;
     struct status s = ask(r, &m, &a, &answer, &answered, msg);
@@ -168,7 +168,7 @@ static struct status credentials_make(struct pool_runner *r, const char *machine
 static struct status order_spawn(struct pool_runner *r, struct order *o, const struct record *row,
                                  struct errmsg *msg)
 {
-    struct buffer token = {0}, user_data = {0}, text = {0};
+    struct buffer token = {}, user_data = {}, text = {};
     struct status s = r->client == NULL ? reconnect(r, msg) : status_ok();
     if (status_is_ok(s) && o->action == PROVIDER_ADD) {
         s = credentials_make(r, o->machine, &token, &user_data, msg);
@@ -237,7 +237,7 @@ static void order_collect(struct order *o)
 static bool order_report(struct pool_runner *r, const struct order *o)
 {
     const struct provider_answer *result = &o->answer;
-    struct arena texts = {0}, a = {0};
+    struct arena texts = {}, a = {};
     char seconds[16];
     (void)snprintf(seconds, sizeof seconds, "%u", (unsigned)result->retry_after_s);
     const struct pair fixed[] = {
@@ -325,7 +325,7 @@ static struct status orders_poll(struct pool_runner *r, struct errmsg *msg)
                                         .name = r->config->pool,
                                         .state = r->id,
                                         .limit = orders_free_count(r)}};
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer;
     bool answered;
     struct status s = ask(r, &m, &a, &answer, &answered, msg);

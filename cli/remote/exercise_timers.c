@@ -79,7 +79,7 @@ static struct host_service *known_read(struct cluster_view *v, struct arena *a)
 
 void exercise_timers_tell(struct cluster_view *v, const struct host_wishes *w)
 {
-    struct arena a = {0};
+    struct arena a = {};
     const struct host_service *known =
         w->prunes_timers || w->services != NULL ? known_read(v, &a) : NULL;
     for (const struct host_service *k = known; k != NULL; k = k->next) {

@@ -345,7 +345,7 @@ struct status package_set_check(const struct package_set *p, unsigned bits, stru
 
 static struct status bundle_make(struct package_set *p, unsigned bits, struct errmsg *msg)
 {
-    struct buffer all = {0};
+    struct buffer all = {};
     struct status s = status_ok();
     for (size_t i = 0; i < PACKAGES && status_is_ok(s); i++) {
         if ((bits & PACKAGE_BIT(i)) != 0) {

@@ -303,7 +303,7 @@ void remote_roles_format(unsigned roles, char text[ROLES_TEXT_BYTES])
 int remote_hosts_print(const struct remote_hosts *l, bool json)
 {
     static const char *const columns[] = {"host", "ssh", "roles", "installed", "action", NULL};
-    struct arena a = {0};
+    struct arena a = {};
     struct records r = {.rows = mem_must(arena_zalloc(&a, l->count + 1, sizeof *r.rows)),
                         .rows_count = l->count};
     for (size_t i = 0; i < l->count; i++) {

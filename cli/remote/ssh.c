@@ -131,7 +131,7 @@ struct status ssh_start(struct child *c, const char *destination, const char *sc
     if (this_machine_is(destination)) {
         return start_here(c, script, args, input, msg);
     }
-    struct buffer command = {0};
+    struct buffer command = {};
     ssh_command(script, args, &command);
     const char *const argv[] = {"ssh",
                                 "-T",

@@ -62,7 +62,7 @@ static bool is_configured(const struct remote_host *h, size_t role)
 
 static bool is_ipv4(const char *text)
 {
-    return inet_pton(AF_INET, text, &(struct in_addr){0}) == 1;
+    return inet_pton(AF_INET, text, &(struct in_addr){}) == 1;
 }
 
 /* Loopback and IPv6 addresses are taken as they are. */

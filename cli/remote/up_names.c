@@ -272,7 +272,7 @@ void up_names_forget(struct up *u, const struct remote_host *h)
 static void url_ask(struct up *u, char out[UP_URL_BYTES])
 {
     const struct query offers = {.what = "offers", .name = "", .space = NAMESPACE_DEFAULT};
-    struct arena a = {0};
+    struct arena a = {};
     struct records r = {.rows_count = 0};
     struct errmsg ignored = {.text = ""};
     const struct status s = cli_records_query(u->view.link.client, offers, &a, &r, &ignored);

@@ -60,7 +60,7 @@ static bool has_part(const struct remote_host *h, enum part part)
 
 static bool gateway_is_listed(const struct up_known *k, const char *list, const char *name)
 {
-    struct arena a = {0};
+    struct arena a = {};
     const struct records gateways = health_gateways(k->members->rows, list, &a);
     const bool listed = records_find(&gateways, "name", name) != NULL;
     arena_close(&a);
@@ -162,7 +162,7 @@ static enum step_result step_examine(void *data, struct rolling_item *item)
 struct status up_removal_plan(struct up *u, struct errmsg *msg)
 {
     static const struct rolling_step steps[] = {{step_examine, REMOTE_EXAMINE_MS}, {NULL, 0}};
-    struct arena a = {0};
+    struct arena a = {};
     struct records users;
     if (u->removed.count == 0) {
         return status_ok();

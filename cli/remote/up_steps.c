@@ -211,7 +211,7 @@ static enum step_result step_init(void *data, struct rolling_item *item)
         args[count++] = u->cli->options.allow_faults;
     }
     args[count] = restore ? "--restore" : NULL;
-    struct buffer input = {0};
+    struct buffer input = {};
     if (!item->started) {
         rolling_say(h->name, bootstrap ? "bootstrapping the cluster" : "asking for a join token");
         if (restore && !status_is_ok(input_read(u->known.recovery_path, RECOVERY_BYTES_MAX, &input,
@@ -337,7 +337,7 @@ static enum step_result step_join(void *data, struct rolling_item *item)
         args[count++] = "--allow-faults";
         args[count] = u->cli->options.allow_faults;
     }
-    struct buffer input = {0};
+    struct buffer input = {};
     if (!item->started) {
         rolling_say(h->name, "%s %s %s", moves && u->role != HOST_WEB ? "moving" : "joining as",
                     host_roles[u->role].name, h->role_names[u->role]);

@@ -202,7 +202,7 @@ int upgrade_hosts_find(struct cluster_view *v, const struct records *members,
 {
     struct search s = {
         .view = v, .members = members, .nodes = nodes, .packages = p, .hosts = hosts};
-    struct arena a = {0}, names = {0};
+    struct arena a = {}, names = {};
     struct errmsg msg = {.text = ""};
     gateways_read(&s, &names);
     struct status st = search_prepare(&s, &msg);

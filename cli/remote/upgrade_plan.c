@@ -189,7 +189,7 @@ static struct status agents_check(const struct record *member, const struct reco
 /* The leader tells only the builds of gateways, and not their versions. */
 static struct status gateways_check(const struct record *member, struct errmsg *msg)
 {
-    struct arena a = {0};
+    struct arena a = {};
     const struct records gateways = health_gateways(member, "web_builds", &a);
     struct status s = status_ok();
     for (size_t i = 0; i < gateways.rows_count && status_is_ok(s); i++) {

@@ -139,7 +139,7 @@ static enum step_result step_scheduler_back(void *data, struct rolling_item *ite
 /* Agents reconnect to a restarted scheduler, and must be there before it can lead. */
 static enum step_result step_nodes_settle(void *data, struct rolling_item *item)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct records nodes;
     int code = CLI_DONE;
     bool listed = !has_role(remote_host_of(item), HOST_SCHEDULER) ||
@@ -364,7 +364,7 @@ const struct remote_host *upgrade_steps_run(struct upgrade *u)
 
 int upgrade_steps_restart(struct upgrade *u)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct records nodes;
     struct health health;
     struct errmsg msg = {.text = ""};

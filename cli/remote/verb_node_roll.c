@@ -293,7 +293,7 @@ static size_t admit(void *data, struct rolling_item *const *next, size_t count)
     struct roll *r = data;
     uint64_t until_ms = rolling_now_ms() + r->timeout_ms;
     for (bool told = false;; told = true) {
-        struct arena a = {0};
+        struct arena a = {};
         struct records nodes;
         int code = CLI_DONE;
         bool listed = cluster_view_nodes(&r->view, &a, &nodes, &code);
@@ -392,7 +392,7 @@ static struct status limits_set(struct roll *r, const struct records *nodes, str
 
 static int nodes_select(struct roll *r)
 {
-    struct arena nodes_arena = {0}, machines_arena = {0};
+    struct arena nodes_arena = {}, machines_arena = {};
     struct records nodes, machines = {.rows_count = 0};
     struct errmsg msg = {.text = ""};
     const char *pool = r->options->pool;

@@ -26,7 +26,7 @@ struct status sandbox_create(struct sandbox *s, struct client *c, struct errmsg 
                                         .hold = HOLD_EXEC,
                                         .options = &s->options,
                                         .options_count = has_options}};
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer;
     const struct status status = client_request(c, &m, CLIENT_REQUEST_MS, &a, &answer, msg);
     (void)pthread_mutex_lock(&hold_lock);
@@ -53,7 +53,7 @@ static struct status hold_await(struct sandbox *s, struct client *c, struct errm
     const struct message m = {
         .type = MESSAGE_OUTCOME_QUERY,
         .outcome_query = {.invocation = s->hold, .wait_ms = AWAIT_MS, .until_held = true}};
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer;
     const struct outcome *o = &answer.outcome;
     struct status status;
@@ -93,7 +93,7 @@ struct status sandbox_attach(struct sandbox *s, struct client *c, struct name *f
                              struct errmsg *msg)
 {
     const struct message m = {.type = MESSAGE_OUTCOME_QUERY, .outcome_query.invocation = s->hold};
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer;
     struct status status = client_request(c, &m, CLIENT_REQUEST_MS, &a, &answer, msg);
     if (status_is_ok(status) && answer.outcome.hold != HOLD_EXEC) {
@@ -170,7 +170,7 @@ static struct status call_repeat(struct client *c, const struct message *m,
 struct status sandbox_ask(const struct sandbox *s, struct client *c, struct sandbox_exchange *x,
                           struct errmsg *msg)
 {
-    struct buffer payload = {0};
+    struct buffer payload = {};
     struct status status = exec_message_encode(&x->request, &payload);
     const struct message m = {.type = MESSAGE_CALL,
                               .call = {.function = s->function,
@@ -194,7 +194,7 @@ void sandbox_end(const struct sandbox *s, struct client *c)
     const struct message m = {
         .type = MESSAGE_ADMIN,
         .admin = {.action = "invocation.cancel", .name = id, .args = &reason, .args_count = 1}};
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer;
     struct errmsg ignored = {.text = ""};
     client_on_wait(c, NULL, NULL);

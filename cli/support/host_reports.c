@@ -176,7 +176,7 @@ struct status host_reports_write_dev(struct bundle *b, const struct dev *d, stru
     for (size_t i = 0; i < d->count && status_is_ok(s); i++) {
         const size_t source = source_add(b, "daemon", d->daemons[i].name, &kind);
         char path[CONFIG_PATH_BYTES_MAX + 1];
-        struct buffer lines = {0};
+        struct buffer lines = {};
         struct errmsg why = {.text = ""};
         dev_path(d, d->daemons[i].name, "log", path);
         if (status_is_ok(tail_read(path, &lines, &why))) {

@@ -7,7 +7,7 @@
 
 static const char *redacted(const char *text, struct arena *a)
 {
-    struct buffer made = {0};
+    struct buffer made = {};
     redaction_text(bytes_of(text, strlen(text)), &made);
     const char *copy = made.size == 0 ? "" : mem_must(arena_text(a, (char *)made.data, made.size));
     buffer_close(&made);
@@ -37,7 +37,7 @@ static struct status buffer_write(struct bundle *b, size_t source, struct buffer
 struct status support_files_text(struct bundle *b, size_t source, struct bytes text,
                                  struct errmsg *msg)
 {
-    struct buffer made = {0};
+    struct buffer made = {};
     redaction_text(text, &made);
     return buffer_write(b, source, &made, msg);
 }
@@ -45,14 +45,14 @@ struct status support_files_text(struct bundle *b, size_t source, struct bytes t
 struct status support_files_log(struct bundle *b, size_t source, struct bytes lines,
                                 struct errmsg *msg)
 {
-    struct buffer made = {0};
+    struct buffer made = {};
     redaction_log(lines, &made);
     return buffer_write(b, source, &made, msg);
 }
 
 void support_files_missing(struct bundle *b, size_t source, const char *why)
 {
-    struct arena a = {0};
+    struct arena a = {};
     bundle_put_failure(b, source, status_of(STATUS_NOT_FOUND), redacted(why, &a));
     arena_close(&a);
 }

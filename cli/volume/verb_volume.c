@@ -133,7 +133,7 @@ static bool mounts(const struct volume_command *v, const struct record *use, con
 static struct status users_find(struct volume_command *v, const struct records *uses,
                                 const char *volume, const char **out)
 {
-    struct buffer names = {0};
+    struct buffer names = {};
     struct status s = status_ok();
     const char *last = "";
     for (size_t i = 0; i < uses->rows_count && status_is_ok(s); i++) {

@@ -86,7 +86,7 @@ static bool pause_once(struct check *c)
 static struct status node_check(struct check *c, const struct record *node, struct errmsg *msg)
 {
     const char *name = record_value(node, "name");
-    struct arena a = {0};
+    struct arena a = {};
     struct records shown = {.rows_count = 0};
     struct status s;
     const char *state;
@@ -174,7 +174,7 @@ static struct status tests_run(struct check *c, struct errmsg *msg)
 
 static void marker_advise(struct check *c)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct records r = {.rows_count = 0};
     struct errmsg ignored;
     const char *root = volume_root_ask(c->client, &c->arena);

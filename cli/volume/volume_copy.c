@@ -303,7 +303,7 @@ static struct status file_get(struct volume_copy *c, const char *remote, const c
     const char *slash = strrchr(local, '/');
     (void)snprintf(fresh, sizeof fresh, "%.*s.skep-download-%s",
                    slash != NULL ? (int)(slash + 1 - local) : 0, local, c->tool->id);
-    AUTO_DRAFT struct file_draft d = {0};
+    AUTO_DRAFT struct file_draft d = {};
     if (!file_draft_open(&d, AT_FDCWD, local, fresh, executable ? 0777 : 0666) ||
         (exists && fchmod(d.fd, st.st_mode & 0777) != 0)) {
         return file_error(c->msg, "create", local);

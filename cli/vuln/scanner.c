@@ -47,8 +47,8 @@ static size_t size_of(int fd)
 static struct status process_run(const struct scanner *s, char *archive, int output, int *code,
                                  struct errmsg *msg)
 {
-    struct arena a = {0};
-    struct child child = {0};
+    struct arena a = {};
+    struct child child = {};
     const uint64_t start_us = clock_now_us(clock_real());
     struct status status = child_start_visible(&child, arguments_make(s->argv, archive, &a), output,
                                                "SKEP_INVENTORY", archive, msg);

@@ -135,7 +135,7 @@ static int scan_end(struct scan *s, struct arena *a)
     if (!cli_records(s->cli, s->client, "vuln_status", "", a, &status, &code)) {
         return code;
     }
-    const struct record *row = status.rows_count > 0 ? status.rows : &(struct record){0};
+    const struct record *row = status.rows_count > 0 ? status.rows : &(struct record){};
     char scanned[16];
     (void)snprintf(scanned, sizeof scanned, "%u", s->scanned);
     struct pair fields[] = {
@@ -171,7 +171,7 @@ static int scan_all(struct cli *cli, struct cli_answer *answer)
         if (record_is(row, "packages", "0") || (i > 0 && by_inventory(row - 1, row) == 0)) {
             continue;
         }
-        struct arena a = {0};
+        struct arena a = {};
         const struct status status = inventory_scan(&s, row, &a, &msg);
         arena_close(&a);
         if (!status_is_ok(status) && status.code != STATUS_NOT_FOUND) { /* It has been replaced. */
@@ -194,7 +194,7 @@ static int scan_all(struct cli *cli, struct cli_answer *answer)
 static struct status exploited_read(const char *path, struct exploited_list *out,
                                     struct errmsg *msg)
 {
-    struct buffer json = {0};
+    struct buffer json = {};
     struct status s = input_read(path, SCAN_RESULT_BYTES_MAX, &json, msg);
     if (status_is_ok(s)) {
         s = status_prefix(msg, exploited_list_parse(bytes_of(json.data, json.size), out, msg),

@@ -44,7 +44,7 @@ struct status audit_head_sign(const struct audit_head *h, const char *cert_pem, 
                               struct buffer *out, struct errmsg *msg)
 {
     struct digest digest;
-    struct buffer signature = {0};
+    struct buffer signature = {};
     TRY(signed_digest(h, &digest));
     struct status s = backup_sign(key_pem, &digest, &signature, msg);
     if (status_is_ok(s)) {

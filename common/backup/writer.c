@@ -74,7 +74,7 @@ static struct status table_encode(const struct backup_objects *table, struct buf
 static struct status header_encode(const struct backup_header *h, struct buffer *out)
 {
     const uint32_t format = h->objects.count > 0 ? BACKUP_FORMAT_OBJECTS : BACKUP_FORMAT_PLAIN;
-    struct buffer body = {0};
+    struct buffer body = {};
     struct status s = buffer_put_blob(&body, text_bytes(h->cluster));
     s = status_is_ok(s) ? buffer_put_blob(&body, text_bytes(h->scheduler)) : s;
     s = status_is_ok(s) ? buffer_put_blob(&body, text_bytes(h->build)) : s;
@@ -272,7 +272,7 @@ struct status backup_writer_finish(struct backup_writer *w, uint64_t dropped, co
     if (EVP_DigestFinal_ex(w->sha, digest.v, NULL) != 1) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
-    struct buffer signature = {0};
+    struct buffer signature = {};
     s = backup_sign(key_pem, &digest, &signature, msg);
     w->out.size = 0;
     if (status_is_ok(s)) {

@@ -298,7 +298,7 @@ struct status context_config_save(const struct context_config *c, const char *pa
         return status_fail(msg, STATUS_LIMIT, "%.64s...: a path has at most %d bytes", path,
                            CONFIG_PATH_BYTES_MAX);
     }
-    struct buffer text = {0};
+    struct buffer text = {};
     struct status s = context_yaml_write(c, &text);
     if (!status_is_ok(s)) {
         return status_fail(msg, s.code, "%s: %s", path, status_text(s.code));

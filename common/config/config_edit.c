@@ -113,7 +113,7 @@ static bool take_after(int fd, const struct config_edit *e)
 /* keep false: only tries whether it could be done. */
 static struct status write_file(const struct config_edit *e, bool keep, struct errmsg *msg)
 {
-    AUTO_DRAFT struct file_draft d = {0};
+    AUTO_DRAFT struct file_draft d = {};
     const bool able =
         file_draft_open(&d, AT_FDCWD, e->path, NULL, 0600) && take_after(d.fd, e) &&
         (!keep || file_draft_commit(&d, bytes_of(e->doc->bytes, e->doc->size), FILE_SYNCED));
@@ -233,7 +233,7 @@ static struct status put(struct config_edit *e, const char *key, struct bytes li
                          struct errmsg *msg)
 {
     struct yamldoc *wanted = NULL;
-    struct buffer text = {0};
+    struct buffer text = {};
     TRY(yamldoc_parse(&wanted, key, line, msg));
     const struct yamlnode *now = yamldoc_find(e->doc, key);
     bool change = now == NULL || wanted->root == NULL || !same(now, wanted->root->first) ||
@@ -256,7 +256,7 @@ static struct status put(struct config_edit *e, const char *key, struct bytes li
 struct status config_edit_put(struct config_edit *e, const char *key, const char *value,
                               struct errmsg *msg)
 {
-    struct buffer line = {0};
+    struct buffer line = {};
     struct status s = buffer_printf(&line, "%s: %s\n", key, value);
     if (status_is_ok(s)) {
         s = put(e, key, bytes_of(line.data, line.size), msg);
@@ -268,7 +268,7 @@ struct status config_edit_put(struct config_edit *e, const char *key, const char
 struct status config_edit_merge(struct config_edit *e, const struct yamlnode *map,
                                 struct errmsg *msg)
 {
-    struct buffer value = {0};
+    struct buffer value = {};
     struct status s = status_ok();
     for (const struct yamlnode *n = map->first; n != NULL && status_is_ok(s); n = n->next) {
         value.size = 0;

@@ -131,7 +131,7 @@ static struct status block_list(const struct erofs *e, const uint8_t *block, siz
         char name[NAME_MAX + 1] = "";
         memcpy(name, block + from, length);
         if (strcmp(name, ".") != 0 && strcmp(name, "..") != 0) {
-            struct erofs_inode n = {0};
+            struct erofs_inode n = {};
             TRY(inode_read(e, number(entry, 8), &n));
             TRY(visit(data, name, &n));
         }

@@ -349,7 +349,7 @@ static struct status encode(struct encoder *c, const struct layer_listing *l, st
 
 struct status layer_image_write(int fd, const struct layer_listing *listing, struct errmsg *msg)
 {
-    __attribute__((cleanup(encoder_close))) struct encoder c = {0};
+    __attribute__((cleanup(encoder_close))) struct encoder c = {};
     TRY(encode(&c, listing, msg));
     const struct bytes entries = bytes_of(c.entries, c.count * sizeof *c.entries);
     const bool written =
@@ -396,7 +396,7 @@ static struct status listing_read(int fd, struct layer_listing *l, struct errmsg
 static struct status image_compare(int fd, const struct layer_listing *l, uint64_t *bytes,
                                    struct errmsg *msg)
 {
-    __attribute__((cleanup(encoder_close))) struct encoder c = {0};
+    __attribute__((cleanup(encoder_close))) struct encoder c = {};
     TRY(encode(&c, l, msg));
     if (!range_equals(fd, 0, bytes_of(c.head, BLOCK), LAYER_STRIDE_BYTES) ||
         !range_equals(fd, c.metadata_at, bytes_of(c.metadata, c.metadata_bytes), c.bytes)) {
@@ -422,7 +422,7 @@ bool layer_image_is(int fd)
 
 struct status layer_image_verify(int fd, uint64_t *bytes, struct errmsg *msg)
 {
-    struct layer_listing l = {0};
+    struct layer_listing l = {};
     const struct status s = layer_image_read(fd, &l, bytes, msg);
     buffer_close(&l.entries);
     buffer_close(&l.text);

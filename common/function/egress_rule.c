@@ -235,7 +235,7 @@ static struct status rule_read(const char *text, struct egress_rule *r, struct e
 
 struct status egress_rule_parse(const char *text, struct egress_rule *out, struct errmsg *msg)
 {
-    struct egress_rule r = {0};
+    struct egress_rule r = {};
     char quoted[QUOTE_STRING_BYTES];
     text_quote(text, strlen(text), quoted);
     TRY(status_prefix(msg, rule_read(text, &r, msg), "rule \"%s\"", quoted));

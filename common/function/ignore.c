@@ -188,7 +188,7 @@ struct status ignore_parse(struct ignore *i, const char *base, struct bytes text
 
 struct status ignore_open(struct ignore *out, struct errmsg *msg)
 {
-    struct ignore i = {0};
+    struct ignore i = {};
     struct status s = ignore_parse(&i, "", bytes_of(ignore_defaults, strlen(ignore_defaults)), msg);
     if (status_is_ok(s)) {
         *out = i;
@@ -235,7 +235,7 @@ void ignore_close(struct ignore *i)
     ignore_drop(i, 0);
     mem_free(i->rules);
     buffer_close(&i->warnings);
-    *i = (struct ignore){0};
+    *i = (struct ignore){};
 }
 
 /* ---- Matching ---- */

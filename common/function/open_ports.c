@@ -74,7 +74,7 @@ struct status open_ports_parse(struct bytes text, struct open_ports *out, struct
 void open_ports_close(struct open_ports *ports)
 {
     mem_free(ports->all);
-    *ports = (struct open_ports){0};
+    *ports = (struct open_ports){};
 }
 
 uint64_t open_ports_digest(struct bytes text)

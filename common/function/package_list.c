@@ -291,7 +291,7 @@ struct status package_list_open(struct package_list *out, const char *folder,
                                 const struct package_omissions *without, struct errmsg *msg)
 {
     struct walk w = {.without = without != NULL ? without->file : NULL,
-                     .omissions = without != NULL ? *without : (struct package_omissions){0}};
+                     .omissions = without != NULL ? *without : (struct package_omissions){}};
     w.list.root = realpath(folder, w.list.path) != NULL
                       ? open(w.list.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
                       : -1;
@@ -301,7 +301,7 @@ struct status package_list_open(struct package_list *out, const char *folder,
     struct status s =
         walk_top(&w, folder, without != NULL ? without->rules : bytes_of(NULL, 0), msg);
     w.list.warnings = w.ignored.warnings;
-    w.ignored.warnings = (struct buffer){0};
+    w.ignored.warnings = (struct buffer){};
     ignore_close(&w.ignored);
     if (!status_is_ok(s)) {
         package_list_close(&w.list);
@@ -325,7 +325,7 @@ void package_list_close(struct package_list *list)
     if (list->path[0] != '\0') {
         (void)close(list->root);
     }
-    *list = (struct package_list){0};
+    *list = (struct package_list){};
 }
 
 /* ---- Looking up ---- */

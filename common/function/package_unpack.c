@@ -184,7 +184,7 @@ static struct status entry_make(struct unpack *u, struct archive *a, struct arch
 static ssize_t on_read(struct archive *a, void *data, const void **out)
 {
     struct unpack *u = data;
-    struct bytes piece = {0};
+    struct bytes piece = {};
     u->read_status = u->read(u->data, &piece, &u->read_msg);
     if (!status_is_ok(u->read_status)) {
         archive_set_error(a, EIO, "the source failed");

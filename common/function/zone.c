@@ -118,7 +118,7 @@ static bool take_zone(const char *at, struct zone *z)
 
 struct status zone_parse(const char *text, struct zone *out, struct errmsg *msg)
 {
-    struct zone z = {0};
+    struct zone z = {};
     size_t size = strnlen(text, ZONE_TEXT_BYTES_MAX + 1);
     if (size > ZONE_TEXT_BYTES_MAX || !take_zone(text, &z)) {
         char quoted[QUOTE_STRING_BYTES];

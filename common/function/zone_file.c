@@ -107,7 +107,7 @@ struct status zone_decode(struct bytes file, struct zone_texts *out, struct errm
 {
     struct reader r = reader_of(file);
     struct table t;
-    struct zone rule, z = {0};
+    struct zone rule, z = {};
     char text[ZONE_TEXT_BYTES_MAX + 1] = "";
     /* The first table repeats the second with 32-bit times. */
     if (!table_read(&r, 4, &t) || !table_read(&r, 8, &t) || !footer_read(r.rest, text) ||

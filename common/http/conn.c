@@ -270,7 +270,7 @@ static bool wire_send(struct http_conn *c)
     }
     uv_buf_t rest = {.base = all.base + sent, .len = all.len - sent};
     c->writing = *wire;
-    *wire = (struct buffer){0};
+    *wire = (struct buffer){};
     return uv_write(&c->write, stream_of(c), &rest, 1, on_written) == 0;
 }
 
@@ -455,7 +455,7 @@ struct http_conn *http_conn_accept(struct http_listener *li)
     http_queue_put(c, HTTP_QUEUE_HALF_OPEN);
     if (uv_accept((uv_stream_t *)&li->tcp, stream_of(c)) != 0 || !address_read(c) ||
         !(c->secure ? status_is_ok(tls_conn_open(&c->tls, server->certificate->context, true,
-                                                 &(struct tls_check){0}))
+                                                 &(struct tls_check){}))
                     : session_begin(c))) {
         http_conn_close(c);
     }

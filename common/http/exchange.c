@@ -417,7 +417,7 @@ static void refusal_answer(struct http_exchange *x, const struct http_refusal *r
 {
     static const struct http_header retry = {"retry-after", "1"};
     const struct http_config *config = &x->session->shared->config;
-    struct buffer body = {0};
+    struct buffer body = {};
     struct http_answer answer = {
         .status = refusal->status, .headers = &retry, .headers_count = refusal->status == 503};
     if (config->refusal_format != NULL) {

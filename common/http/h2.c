@@ -101,7 +101,7 @@ static bool is_request(const nghttp2_frame *frame)
 static void head_forget(struct http_session *s)
 {
     struct h2 *h = s->state;
-    h->head = (struct gathered){0};
+    h->head = (struct gathered){};
     http_buffer_clear(&h->text);
     http_buffer_clear(&h->cookie);
     s->head_ms = -1;

@@ -161,7 +161,7 @@ static struct http_conn *slowest_draining(struct http_server *s)
     struct drainers {
         unsigned count;
         struct http_conn *slowest;
-    } holders[BUCKETS] = {{0}}, *most = holders;
+    } holders[BUCKETS] = {}, *most = holders;
     for (struct http_conn *c = s->queues[HTTP_QUEUE_ALL]; c != NULL;
          c = c->queues[HTTP_QUEUE_ALL].next) {
         if (only_drains(c)) {
@@ -595,7 +595,7 @@ static struct status listener_add(struct http_server *s, const char *address,
     }
     struct addrinfo *found = NULL;
     TRY(address_resolve(address, &found, msg));
-    union socket_address a = {0};
+    union socket_address a = {};
     socklen_t size = found->ai_addrlen;
     CHECK(size <= sizeof a);
     memcpy(&a, found->ai_addr, size);
@@ -630,7 +630,7 @@ static socklen_t secure_address(const struct http_server *s, union socket_addres
 
 void http_server_address(const struct http_server *s, char out[HTTP_ADDRESS_BYTES])
 {
-    union socket_address a = {0};
+    union socket_address a = {};
     if (secure_address(s, &a) == 0 || uv_ip_name(&a.any, out, HTTP_ADDRESS_BYTES) != 0) {
         out[0] = '\0';
     }
@@ -639,7 +639,7 @@ void http_server_address(const struct http_server *s, char out[HTTP_ADDRESS_BYTE
 struct status http_server_side_open(struct http_server *s, uint16_t port, struct errmsg *msg)
 {
     CHECK(port != 0);
-    union socket_address a = {0};
+    union socket_address a = {};
     const socklen_t size = s->state == HTTP_SERVER_RUNNING ? secure_address(s, &a) : 0;
     if (size == 0) {
         return status_fail(msg, STATUS_UNAVAILABLE, "the server is stopping");

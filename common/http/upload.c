@@ -48,7 +48,7 @@ bool http_upload_is_done(const struct http_request *r)
 static void body_shrink(struct http_exchange *x)
 {
     const struct bytes rest = http_upload_peek(&x->request);
-    struct buffer smaller = {0};
+    struct buffer smaller = {};
     if (rest.size > 0 && !status_is_ok(buffer_append(&smaller, rest.data, rest.size))) {
         return;
     }

@@ -412,7 +412,7 @@ static void on_closed(uv_handle_t *handle)
 void injector_close(struct injector *j)
 {
     if (j != NULL) {
-        stop_run(j, (struct id128){0}, "the daemon is stopping");
+        stop_run(j, (struct id128){}, "the daemon is stopping");
         uv_close((uv_handle_t *)&j->timer, on_closed);
     }
 }

@@ -48,7 +48,7 @@ void certificate_close(struct certificate *c)
     mem_free(c->ca);
     mem_free(c->cert);
     pki_key_free(c->key);
-    *c = (struct certificate){0};
+    *c = (struct certificate){};
 }
 
 struct tls_identity certificate_tls(const struct certificate *c)

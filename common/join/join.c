@@ -64,7 +64,7 @@ static void finish(struct joining *j, struct status s)
 
 static bool send_message(struct link *l, const struct message *m)
 {
-    struct buffer text = {0};
+    struct buffer text = {};
     struct status s = message_encode(m, &text);
     const struct bytes part = bytes_of(text.data, text.size);
     if (status_is_ok(s)) {
@@ -138,7 +138,7 @@ static void dial(struct joining *j, const char *address)
         return;
     }
     const struct identity expect = {.role = ROLE_SCHEDULER};
-    struct errmsg why = {{0}};
+    struct errmsg why = {};
     if (!status_is_ok(link_hub_dial(j->hub, address, &expect, j->dialled_count, &why))) {
         (void)snprintf(j->last, sizeof j->last, "%.200s", why.text);
         return;
@@ -240,7 +240,7 @@ static void on_message(void *data, struct link *l, struct bytes payload)
     struct joining *j = data;
     struct join_peer *p = link_data(l);
     struct message m;
-    struct errmsg why = {{0}};
+    struct errmsg why = {};
     if (p == NULL || j->done) {
         return;
     }
@@ -269,7 +269,7 @@ static void on_close(void *data, struct link *l, struct status why, const char *
         return;
     }
     bool asked = p == j->asked;
-    *p = (struct join_peer){0};
+    *p = (struct join_peer){};
     if (asked && !j->done) {
         finish(j,
                status_fail(j->msg, STATUS_UNKNOWN,
@@ -351,7 +351,7 @@ struct status join_run(const struct join_request *request, struct join_result *o
                        struct errmsg *msg)
 {
     struct joining *j = mem_must(mem_zalloc(1, sizeof *j));
-    struct errmsg local = {{0}};
+    struct errmsg local = {};
     *j = (struct joining){.request = request, .out = out, .msg = msg != NULL ? msg : &local};
     int rc = uv_loop_init(&j->loop);
     CHECK(rc == 0);
@@ -385,7 +385,7 @@ void join_result_close(struct join_result *r)
         mem_free(r->scheduler_names[i]);
     }
     buffer_close(&r->keys);
-    *r = (struct join_result){0};
+    *r = (struct join_result){};
 }
 
 struct status join_result_write(const struct join_result *r, const char *folder, struct errmsg *msg)

@@ -56,7 +56,7 @@ static struct status put_addresses(struct config_edit *e, const char *address, s
 static struct status put_peers(struct config_edit *e, const struct join_result *r,
                                struct errmsg *msg)
 {
-    struct buffer text = {0};
+    struct buffer text = {};
     struct status s = status_ok();
     for (size_t i = 0; i < r->schedulers_count && status_is_ok(s); i++) {
         if (strcmp(r->scheduler_names[i], r->identity.name.text) != 0) {
@@ -88,7 +88,7 @@ static struct status put_identity(struct config_edit *e, const char *name_key, c
 struct status join_config_agent(struct config_edit *e, const char *data,
                                 const struct join_result *r, struct errmsg *msg)
 {
-    struct buffer list = {0};
+    struct buffer list = {};
     TRY(put_identity(e, "name", data, r, msg));
     struct status s = status_ok();
     for (size_t i = 0; i < r->schedulers_count && status_is_ok(s); i++) {

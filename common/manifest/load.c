@@ -684,7 +684,7 @@ static struct status functions_load(const struct loader *l, struct manifest_func
 static struct status document_take(struct yamldoc *d, struct arena *a,
                                    struct manifest_functions *out, struct errmsg *msg)
 {
-    struct manifest_functions m = {0};
+    struct manifest_functions m = {};
     struct errmsg why = {.text = ""};
     struct status s = functions_load(&(struct loader){.doc = d, .arena = a, .msg = &why}, &m);
     if (status_is_ok(s)) {
@@ -717,7 +717,7 @@ struct status manifest_parse_all(const char *name, struct bytes text, struct are
 struct status manifest_parse(const char *name, struct bytes text, struct arena *a,
                              struct function_spec *out, struct errmsg *msg)
 {
-    struct manifest_functions m = {0};
+    struct manifest_functions m = {};
     TRY(manifest_parse_all(name, text, a, &m, msg));
     if (m.count != 1) {
         return status_fail(msg, STATUS_INVALID, "%s: must have exactly one function", name);

@@ -120,7 +120,7 @@ void spec_sizes_default(struct function_spec *spec, uint32_t omitted)
     if (omits(spec, SIZE_STARTUP)) {
         spec->startup_timeout_ms = STARTUP_TIMEOUT_MS_DEFAULT;
     }
-    spec->tmp_bytes = spec_tmp_bytes_on(spec, (struct node_size){0});
+    spec->tmp_bytes = spec_tmp_bytes_on(spec, (struct node_size){});
 }
 
 static const char *kernel_cache_find(const struct function_spec *spec)
@@ -165,7 +165,7 @@ uint32_t spec_sizes_fix(struct function_spec *spec, uint32_t resources)
             spec->memory_bytes = spec_memory_limit(spec);
         }
         spec->memory_limit_bytes = 0;
-        spec->tmp_bytes = spec_tmp_bytes_on(spec, (struct node_size){0});
+        spec->tmp_bytes = spec_tmp_bytes_on(spec, (struct node_size){});
         changed |= SIZE_MEMORY;
     }
     if ((resources & SIZE_CPU) != 0 && spec->cpu_limit_millis != 0) {

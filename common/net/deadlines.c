@@ -32,7 +32,7 @@ void deadline_drop(struct deadlines *d, struct deadline *e)
     if (e->next != NULL) {
         e->prev->next = e->next;
         e->next->prev = e->prev;
-        *e = (struct deadline){0};
+        *e = (struct deadline){};
         d->count--;
     }
 }

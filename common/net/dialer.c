@@ -147,7 +147,7 @@ static void hosts_unknown(struct dialer *d, struct status why, const char *reaso
 
 void dialer_found_take(struct dialer *d)
 {
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     struct host_addresses found;
     struct status s = lookup_finish(d->lookup, &found, &msg);
     d->lookup = NULL;

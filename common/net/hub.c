@@ -409,7 +409,7 @@ static uint32_t half_open_default(void)
 
 static struct link_limits limits_filled(const struct link_limits *given)
 {
-    struct link_limits l = given == NULL ? (struct link_limits){0} : *given;
+    struct link_limits l = given == NULL ? (struct link_limits){} : *given;
     l.connections_max = l.connections_max != 0 ? l.connections_max : CONNECTIONS_DEFAULT;
     l.half_open_max = l.half_open_max != 0 ? l.half_open_max : half_open_default();
     l.handshake_ms = l.handshake_ms != 0 ? l.handshake_ms : HANDSHAKE_MS_DEFAULT;
@@ -535,7 +535,7 @@ struct status link_hub_renew(struct link_hub *hub, const struct tls_identity *ow
                              struct errmsg *msg)
 {
     SSL_CTX *tls = NULL;
-    struct identity id = {0};
+    struct identity id = {};
     TRY(tls_context_new(own, &tls, &id, msg));
     SSL_CTX_free(hub->tls); /* Connections keep what they use. */
     hub->tls = tls;

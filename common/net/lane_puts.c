@@ -170,7 +170,7 @@ static struct status exchange(struct worker *w)
         }
     }
     struct lane_answer answer;
-    struct buffer ignored = {0};
+    struct buffer ignored = {};
     const struct status read = lane_answer_read(w->lane, &answer, &ignored, NULL);
     buffer_close(&ignored);
     TRY(read);

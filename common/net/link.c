@@ -447,7 +447,7 @@ static void link_piece(struct link *l, struct bytes bytes)
     }
     frame_reader_feed(&l->reader, bytes);
     for (;;) {
-        struct errmsg msg = {{0}};
+        struct errmsg msg = {};
         struct frame f;
         bool got;
         struct status s = frame_reader_next(&l->reader, &f, &got, &msg);

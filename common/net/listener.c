@@ -176,7 +176,7 @@ int64_t listener_tick(struct listener *li, int64_t now_ms)
     if (li->state != LISTENER_WAITING || now_ms < li->retry_ms) {
         return li->state == LISTENER_WAITING ? li->retry_ms : NEVER_MS;
     }
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     uint16_t port;
     if (status_is_ok(listener_listen(li, &port, &msg))) {
         LOG_WARN("listener reopened", LOG_STR("address", li->address));

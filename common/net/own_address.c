@@ -84,7 +84,7 @@ static struct ifreq *interfaces_list(size_t *count)
 /* An interface without an address, or with only a link-local one, is waiting for its lease. */
 static void look(struct own_address *a)
 {
-    struct in_addr configured = {0};
+    struct in_addr configured = {};
     struct sockaddr_in at;
     char host[INET_ADDRSTRLEN] = "";
     size_t count;

@@ -145,7 +145,7 @@ struct status revocations_add(struct revocations *r, const char *what)
     if (range_parse(what, &range)) {
         return range_add(r, range);
     }
-    struct entry e = {0};
+    struct entry e = {};
     struct entry *items =
         entry_make(what, &e) ? mem_realloc(r->items, (r->count + 1) * sizeof *items) : NULL;
     if (items == NULL) {

@@ -31,7 +31,7 @@ static const char *error_text(void)
 
 static int64_t asn1_seconds(const ASN1_TIME *t)
 {
-    struct tm parts = {0};
+    struct tm parts = {};
     if (t == NULL || ASN1_TIME_to_tm(t, &parts) != 1) {
         return 0;
     }
@@ -41,7 +41,7 @@ static int64_t asn1_seconds(const ASN1_TIME *t)
 static void date_format(const ASN1_TIME *t, char out[DATE_BYTES])
 {
     time_t seconds = (time_t)asn1_seconds(t);
-    struct tm parts = {0};
+    struct tm parts = {};
     if (gmtime_r(&seconds, &parts) == NULL ||
         strftime(out, DATE_BYTES, "%Y-%m-%d %H:%M:%S UTC", &parts) == 0) {
         (void)snprintf(out, DATE_BYTES, "an unknown time");
@@ -87,7 +87,7 @@ struct status tls_identity_read(X509 *certificate, struct identity *out, struct 
 {
     GENERAL_NAMES *names = X509_get_ext_d2i(certificate, NID_subject_alt_name, NULL, NULL);
     const ASN1_STRING *uri = names == NULL ? NULL : uri_find(names);
-    struct identity id = {0};
+    struct identity id = {};
     struct status s;
     if (uri == NULL) {
         s = status_fail(msg, STATUS_INVALID,
@@ -131,7 +131,7 @@ static bool expect_met(const struct identity *expect, const struct identity *pee
 /* The chain is good: is it somebody we want? Answers the OpenSSL code that gives the alert. */
 static int policy_judge(struct tls_check *check, X509 *certificate)
 {
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     struct identity peer;
     if (!status_is_ok(tls_identity_read(certificate, &peer, &msg))) {
         refuse(check, REFUSAL_IDENTITY, "%s", msg.text);

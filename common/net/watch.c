@@ -73,7 +73,7 @@ uint64_t watch_send_rate(const struct watch *w)
 {
     /* tcpi_pacing_rate of linux/tcp.h, which clashes with libuv's includes */
     enum { PACING_RATE_AT = 104 };
-    uint64_t info[PACING_RATE_AT / sizeof(uint64_t) + 1] = {0};
+    uint64_t info[PACING_RATE_AT / sizeof(uint64_t) + 1] = {};
     socklen_t size = sizeof info;
     (void)getsockopt(w->fd, IPPROTO_TCP, TCP_INFO, info, &size);
     return info[PACING_RATE_AT / sizeof(uint64_t)];

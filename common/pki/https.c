@@ -13,7 +13,7 @@ struct status https_sign(const char *ca_cert_pem, const char *ca_key_pem, const 
 {
     AUTO_X509_REQ X509_REQ *request = NULL;
     TRY(x509_request_read(csr_pem, &request, msg));
-    struct signer signer = {0};
+    struct signer signer = {};
     TRY(signer_open(&signer, ca_cert_pem, ca_key_pem, terms->not_before_s, msg));
     AUTO_X509 X509 *cert = NULL;
     const struct status s =

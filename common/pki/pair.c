@@ -119,7 +119,7 @@ struct status pki_pair_write(const struct pki_pair *p, struct errmsg *msg)
 static struct status both_write(const char *path, const char *old_pem, const char *new_pem,
                                 struct errmsg *msg)
 {
-    struct buffer both = {0};
+    struct buffer both = {};
     struct status s = buffer_printf(&both, "%s\n%s", old_pem, new_pem);
     s = status_is_ok(s) ? file_replace(path, 0644, bytes_of(both.data, both.size), msg)
                         : status_fail(msg, s.code, "write %s: out of memory", path);

@@ -53,7 +53,7 @@ struct status pki_ca_create(const struct name *cluster, int64_t now_s, int64_t v
 struct status pki_ca_check(const char *ca_cert_pem, const char *ca_key_pem, int64_t now_s,
                            struct errmsg *msg)
 {
-    struct signer signer = {0};
+    struct signer signer = {};
     TRY(signer_open(&signer, ca_cert_pem, ca_key_pem, now_s, msg));
     signer_close(&signer);
     return status_ok();
@@ -104,7 +104,7 @@ struct status pki_renew(const char *ca_cert_pem, const char *ca_key_pem, const c
     TRY(x509_request_read(csr_pem, &request, msg));
     struct serial serial;
     TRY(serial_make_next(old->serial, &serial, msg));
-    struct signer signer = {0};
+    struct signer signer = {};
     TRY(signer_open(&signer, ca_cert_pem, ca_key_pem, now_s, msg));
     AUTO_X509 X509 *cert = NULL;
     struct status s = signer_sign(&signer, X509_REQ_get0_pubkey(request), old, &serial, now_s,
@@ -164,7 +164,7 @@ static void span_format(int64_t span_s, char out[SPAN_STRING_BYTES])
 static void time_format(int64_t at_s, char out[TIME_STRING_BYTES])
 {
     time_t at = (time_t)at_s;
-    struct tm tm = {0};
+    struct tm tm = {};
     (void)gmtime_r(&at, &tm);
     (void)strftime(out, TIME_STRING_BYTES, "%Y-%m-%dT%H:%M:%SZ", &tm);
 }

@@ -61,7 +61,7 @@ void signer_close(struct signer *s)
 {
     X509_free(s->cert);
     EVP_PKEY_free(s->key);
-    *s = (struct signer){0};
+    *s = (struct signer){};
 }
 
 static struct status signer_check(const struct signer *s, int64_t now_s, struct errmsg *msg)
@@ -87,7 +87,7 @@ static struct status signer_check(const struct signer *s, int64_t now_s, struct 
 struct status signer_open(struct signer *s, const char *ca_cert_pem, const char *ca_key_pem,
                           int64_t now_s, struct errmsg *msg)
 {
-    struct signer opened = {0};
+    struct signer opened = {};
     struct status st = x509_read("CA certificate", ca_cert_pem, &opened.cert, msg);
     if (status_is_ok(st)) {
         st = x509_key_read("CA key", ca_key_pem, &opened.key, msg);

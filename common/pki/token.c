@@ -124,7 +124,7 @@ static struct status body_write(struct buffer *b, const struct token_parts *p)
 /* Fills in the size and appends the digest. */
 static struct status body_seal(struct buffer *b)
 {
-    struct buffer size = {0};
+    struct buffer size = {};
     TRY(buffer_put_u32(&size, (uint32_t)(b->size + DIGEST_BYTES)));
     memcpy(b->data + 1, size.data, size.size);
     buffer_close(&size);
@@ -149,7 +149,7 @@ static char *text_of(const struct buffer *body)
 
 static struct status token_encode(const struct token_parts *p, char **text, struct errmsg *msg)
 {
-    struct buffer body = {0};
+    struct buffer body = {};
     struct status s = buffer_reserve(&body, TOKEN_BODY_BYTES_MAX);
     if (status_is_ok(s)) {
         s = body_write(&body, p);
@@ -183,7 +183,7 @@ static struct status join_sign(const char *ca_cert_pem, const char *ca_key_pem,
     char text[SERIAL_STRING_BYTES];
     serial_format(&serial, text);
     (void)snprintf(id.name.text, sizeof id.name.text, "%s", text);
-    struct signer signer = {0};
+    struct signer signer = {};
     TRY(signer_open(&signer, ca_cert_pem, ca_key_pem, now_s, msg));
     struct status s = signer_sign(&signer, key, &id, &serial, now_s, valid_s, out, msg);
     signer_close(&signer);
@@ -430,9 +430,9 @@ struct status pki_token_parse(const char *text, size_t size, struct pki_token *o
         return status_fail(msg, STATUS_LIMIT, "the join token has over %d characters",
                            PKI_TOKEN_BYTES_MAX);
     }
-    struct pki_token token = {0};
-    struct buffer clean = {0};
-    struct buffer body = {0};
+    struct pki_token token = {};
+    struct buffer clean = {};
+    struct buffer body = {};
     struct errmsg why = {""};
     ERR_clear_error();
     struct status s = token_decode(text, size, &token, &clean, &body, &why);
@@ -454,5 +454,5 @@ void pki_token_close(struct pki_token *t)
     mem_free(t->ca_pem);
     mem_free(t->cert_pem);
     pki_key_free(t->key_pem);
-    *t = (struct pki_token){0};
+    *t = (struct pki_token){};
 }

@@ -196,7 +196,7 @@ struct status x509_serial(const X509 *cert, char out[SERIAL_STRING_BYTES], struc
 
 struct status x509_time(const ASN1_TIME *time, int64_t *out_s, struct errmsg *msg)
 {
-    struct tm tm = {0};
+    struct tm tm = {};
     if (ASN1_TIME_to_tm(time, &tm) != 1) {
         return x509_fail(msg, STATUS_INVALID, "the certificate's time is malformed");
     }
@@ -239,7 +239,7 @@ struct status x509_identity(const X509 *cert, struct identity *out, struct errms
         return status_fail(msg, STATUS_INVALID,
                            "the certificate has no skep://CLUSTER/ROLE/NAME identity");
     }
-    struct identity found = {0};
+    struct identity found = {};
     struct status s = names_identity(names, &found, msg);
     GENERAL_NAMES_free(names);
     TRY(s);

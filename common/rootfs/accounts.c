@@ -106,7 +106,7 @@ struct status accounts_resolve(const char *user, struct bytes passwd, struct byt
                                struct account *out, struct errmsg *msg)
 {
     struct bytes rest = bytes_of(user, strlen(user));
-    struct row own = {0}, primary = {0};
+    struct row own = {}, primary = {};
     TRY(row_find(passwd, "/etc/passwd", piece_take(&rest, ':'), &own, msg));
     struct account a = {.uid = image_id_narrow(own.id)};
     if (rest.size > 0) {
@@ -142,7 +142,7 @@ static struct status accounts_read(int root, const char *path, struct buffer *ou
 
 struct status accounts_find(int root, const char *user, struct account *out, struct errmsg *msg)
 {
-    struct buffer passwd = {0}, group = {0};
+    struct buffer passwd = {}, group = {};
     struct status s = accounts_read(root, "/etc/passwd", &passwd, msg);
     s = status_is_ok(s) ? accounts_read(root, "/etc/group", &group, msg) : s;
     if (status_is_ok(s)) {

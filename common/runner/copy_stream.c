@@ -36,7 +36,7 @@ struct status copy_stream_read(int fd, uint8_t head[static COPY_HEAD_BYTES_MAX],
         file_read(fd, head, size) != (ssize_t)size) {
         return status_fail(msg, STATUS_INVALID, "the stream of files is damaged");
     }
-    struct arena lists = {0};
+    struct arena lists = {};
     struct exec_message m;
     const struct status s = exec_message_decode(bytes_of(head, size), &lists, &m, msg);
     arena_close(&lists);

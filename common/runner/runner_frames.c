@@ -11,7 +11,7 @@ void runner_frames_close(struct runner_frames *f)
         buffer_close(&f->open[i].data);
     }
     buffer_close(&f->last);
-    *f = (struct runner_frames){0};
+    *f = (struct runner_frames){};
 }
 
 void runner_frames_rest(struct runner_frames *f)
@@ -34,7 +34,7 @@ static void open_remove(struct runner_frames *f, size_t i)
     CHECK(i < f->open_count);
     f->open_count--;
     memmove(&f->open[i], &f->open[i + 1], (f->open_count - i) * sizeof f->open[0]);
-    f->open[f->open_count] = (struct runner_frame_open){0};
+    f->open[f->open_count] = (struct runner_frame_open){};
 }
 
 static void open_drop(struct runner_frames *f, size_t i)
@@ -173,7 +173,7 @@ struct status runner_split_init(struct runner_split *s, const struct runner_fram
 /* The name and the trace go with the first packet. */
 static struct id128 split_name(const struct runner_split *s)
 {
-    return s->begun ? (struct id128){0} : s->frame.invocation;
+    return s->begun ? (struct id128){} : s->frame.invocation;
 }
 
 static struct bytes split_trace(const struct runner_split *s)
@@ -205,7 +205,7 @@ size_t runner_split_packet(const struct runner_split *s, uint8_t header[RUNNER_H
         .invocation = split_name(s),
         .trace = split_trace(s),
     };
-    *data = size == 0 ? (struct bytes){0} : bytes_of(s->frame.data.data + s->sent, size);
+    *data = size == 0 ? (struct bytes){} : bytes_of(s->frame.data.data + s->sent, size);
     return runner_header_encode(&h, header);
 }
 

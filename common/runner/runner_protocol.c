@@ -67,7 +67,7 @@ static struct status trace_read(struct runner_header *h, struct reader *r, struc
 struct status runner_header_read(struct reader *r, struct runner_header *h, struct errmsg *msg)
 {
     size_t size = r->rest.size;
-    struct runner_header read = {0};
+    struct runner_header read = {};
     read.type = reader_u8(r);
     read.flags = reader_u8(r);
     read.status = reader_u16(r);
@@ -99,7 +99,7 @@ struct status runner_packet_decode(struct bytes packet, struct runner_header *h,
                                    struct errmsg *msg)
 {
     struct reader r = reader_of(packet);
-    struct runner_header read = {0};
+    struct runner_header read = {};
     TRY(runner_header_read(&r, &read, msg));
     if (read.size != r.rest.size) {
         return status_fail(msg, STATUS_INVALID, "packet says %u data bytes and has %zu", read.size,

@@ -45,7 +45,7 @@ bool runner_trace_is_valid(struct bytes trace)
 struct runner_trace runner_trace_decode(struct bytes trace)
 {
     if (trace.size == 0) {
-        return (struct runner_trace){0};
+        return (struct runner_trace){};
     }
     struct reader r = reader_of(trace);
     struct runner_trace t = {.queue_us = reader_u64(&r)};
@@ -53,5 +53,5 @@ struct runner_trace runner_trace_decode(struct bytes trace)
     t.cold = (flags & FLAG_COLD) != 0;
     t.scheduled_ms = (flags & FLAG_SCHEDULED) != 0 ? reader_u64(&r) : 0;
     t.context = r.rest;
-    return r.failed ? (struct runner_trace){0} : t;
+    return r.failed ? (struct runner_trace){} : t;
 }

@@ -33,7 +33,7 @@ static struct status file_make(struct bytes content, struct buffer *out)
 
 struct status keys_file_write(const char *path, struct bytes content, struct errmsg *msg)
 {
-    struct buffer file = {0};
+    struct buffer file = {};
     struct status s = file_make(content, &file);
     s = status_is_ok(s) ? file_replace(path, 0600, bytes_of(file.data, file.size), msg)
                         : status_fail(msg, s.code, "write %s: out of memory", path);

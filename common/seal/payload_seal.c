@@ -87,7 +87,7 @@ static struct status open_both(struct sealer *s, const struct seal_key *wrapping
 {
     AUTO_SEAL_KEY struct seal_key own;
     uint8_t aad[AAD_BYTES];
-    struct buffer opened = {0};
+    struct buffer opened = {};
     struct status status =
         sealer_open(s, wrapping, aad_of("payload key", digest, aad), key_file, &opened);
     if (status_is_ok(status) && opened.size != sizeof own.v) {

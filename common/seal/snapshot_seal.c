@@ -81,7 +81,7 @@ static struct status seal_parts(struct sealer *s, const struct snapshot_head *h,
     struct status status = put_head(h, &all.items[0]);
     for (uint32_t i = 0; i < h->parts; i++) {
         all.items[i + 1] = plain->items[i];
-        plain->items[i] = (struct buffer){0};
+        plain->items[i] = (struct buffer){};
         if (status_is_ok(status)) {
             status = seal_part(s, h, key, i, &all.items[i + 1], &all.items[i]);
         }
@@ -218,7 +218,7 @@ struct status snapshot_open(struct keyring *k, const struct snapshot_head *head,
 struct status snapshot_read(struct keyring *k, const struct snapshot_head *head,
                             const struct snapshot_reader *each, struct errmsg *msg)
 {
-    struct buffer part = {0};
+    struct buffer part = {};
     struct status s = open_all(k, head, each, &part, msg);
     buffer_close(&part);
     return s;

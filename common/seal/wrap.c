@@ -252,7 +252,7 @@ static struct status unwrap_into(struct cluster_key *c, uint32_t id, struct byte
 struct status cluster_key_unwrap(struct cluster_key *c, uint32_t id, struct bytes wrapped,
                                  struct seal_key *out, struct errmsg *msg)
 {
-    struct buffer opened = {0};
+    struct buffer opened = {};
     struct status s = unwrap_into(c, id, wrapped, &opened, msg);
     if (status_is_ok(s)) {
         memcpy(out->v, opened.data, sizeof out->v);

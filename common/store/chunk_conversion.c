@@ -210,7 +210,7 @@ static struct status convert(struct chunk_store *s, struct conversion *c, struct
     if (obeys && s->files[0] == 0) {
         return status_ok();
     }
-    s->converted = (struct chunk_key_rule){0};
+    s->converted = (struct chunk_key_rule){};
     uint64_t plain = s->files[0];
     TRY(each(s, count_one, c, msg));
     if (c->plain == 0) { /* Files may have been deleted behind the store's back. */

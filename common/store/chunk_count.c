@@ -32,7 +32,7 @@ struct status chunk_count_next(struct chunk_store *s, struct errmsg *msg)
 {
     CHECK(s->uncounted > 0);
     const unsigned folder = s->uncounted - 1;
-    struct tally t = {0};
+    struct tally t = {};
     CHECK(pthread_mutex_lock(&s->lock) == 0);
     s->next_changed = false;
     CHECK(pthread_mutex_unlock(&s->lock) == 0);
@@ -41,7 +41,7 @@ struct status chunk_count_next(struct chunk_store *s, struct errmsg *msg)
     struct status st = status_ok();
     CHECK(pthread_mutex_lock(&s->lock) == 0);
     if (s->next_changed) {
-        t = (struct tally){0};
+        t = (struct tally){};
         st = chunk_files_each(s, folder, tally_add, &t, msg);
     }
     if (status_is_ok(st)) {

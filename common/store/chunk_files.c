@@ -60,7 +60,7 @@ size_t chunk_files_of(const struct chunk_store *s, const struct digest *digest,
 struct status chunk_file_digest(const struct chunk_store *s, const struct chunk_file *f,
                                 struct digest *out)
 {
-    uint8_t v[PAYLOAD_NAME_BYTES] = {0};
+    uint8_t v[PAYLOAD_NAME_BYTES] = {};
     name_parse_hex(f->name, v);
     if (f->sealed) {
         return s->names == NULL ? status_of(STATUS_CORRUPT) : payload_name_open(s->names, v, out);
@@ -131,7 +131,7 @@ static void count_change(_Atomic uint64_t *count, uint64_t by, bool up)
 
 static unsigned folder_of(const struct chunk_file *f)
 {
-    uint8_t name[PAYLOAD_NAME_BYTES] = {0};
+    uint8_t name[PAYLOAD_NAME_BYTES] = {};
     name_parse_hex(f->name, name);
     return name[0];
 }
@@ -242,7 +242,7 @@ static struct status stored_read(const struct chunk_store *s, const char *name, 
 struct status chunk_file_read(const struct chunk_store *s, const struct chunk_file *f,
                               const struct digest *digest, struct buffer *out, struct errmsg *msg)
 {
-    struct buffer sealed = {0};
+    struct buffer sealed = {};
     out->size = 0;
     struct status st = stored_read(s, f->name, f->sealed ? &sealed : out, msg);
     if (status_is_ok(st)) {

@@ -123,7 +123,7 @@ static struct status draft_write(struct chunk_store *s, struct draft *d, bool re
         d->file = d->plain;
         return temporary_write(s, d, w->data);
     }
-    struct buffer sealed = {0};
+    struct buffer sealed = {};
     d->key_id = keyring_current(s->names->ring);
     struct status st = names == 2 ? chunk_file_seal(s, d->key_id, &w->digest, w->data, &sealed)
                                   : status_of(STATUS_NOMEM);

@@ -11,7 +11,7 @@
 void chunk_list_close(struct chunk_list *l)
 {
     mem_free(l->digests);
-    *l = (struct chunk_list){0};
+    *l = (struct chunk_list){};
 }
 
 static size_t chunks_in(uint64_t bytes)
@@ -62,7 +62,7 @@ struct status chunk_list_of_package(const struct package *p, struct chunk_list *
 {
     struct chunk_list l;
     TRY(list_init(&l, p->size, msg));
-    struct buffer chunk = {0};
+    struct buffer chunk = {};
     struct status s = status_ok();
     for (size_t i = 0; i < l.count && status_is_ok(s); i++) {
         s = chunk_of_package(p, i, &chunk, msg);

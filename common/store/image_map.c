@@ -75,7 +75,7 @@ struct status image_map_open(struct image_map *m, const struct image_lists *l)
 void image_map_close(struct image_map *m)
 {
     mem_free(m->chunks);
-    *m = (struct image_map){0};
+    *m = (struct image_map){};
 }
 
 uint32_t image_map_lists(const struct image_map *m)

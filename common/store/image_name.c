@@ -17,7 +17,7 @@ static struct status text_write(const struct image_lists *l, struct buffer *text
 
 static struct status name_of_lists(const struct image_lists *l, struct digest *out)
 {
-    struct buffer text = {0};
+    struct buffer text = {};
     const bool hashed = status_is_ok(text_write(l, &text)) &&
                         EVP_Digest(text.data, text.size, out->v, NULL, EVP_sha512_256(), NULL) == 1;
     buffer_close(&text);
@@ -37,7 +37,7 @@ struct status image_name_of_map(const struct image_map *m, struct digest *out)
 {
     CHECK(m->by_content && image_map_lists(m) <= IMAGE_CONTENT_LISTS_MAX);
     struct digest digests[IMAGE_CONTENT_LISTS_MAX];
-    struct buffer list = {0};
+    struct buffer list = {};
     const struct status s = lists_hash(m, &list, digests);
     buffer_close(&list);
     TRY(s);

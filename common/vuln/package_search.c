@@ -38,7 +38,7 @@ static void packages_read(int root, const char *path, enum package_file kind,
     }
     const size_t size =
         kind == PACKAGE_FILE_RPM || kind == PACKAGE_FILE_JAVA ? 0 : (size_t)st.st_size;
-    struct buffer content = {0};
+    struct buffer content = {};
     if (size <= PACKAGE_FILE_BYTES_MAX && !status_is_ok(buffer_reserve(&content, size))) {
         to->out_of_memory = true;
     } else if (size > PACKAGE_FILE_BYTES_MAX ||

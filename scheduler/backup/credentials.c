@@ -271,7 +271,7 @@ static struct status parse(struct bytes file, bool literal, struct s3_credential
         return status_fail(msg, STATUS_LIMIT, "over %d bytes", FILE_BYTES_MAX);
     }
     /* Sized once, so that growing leaves no copy of the secret behind. */
-    struct buffer decoded = {0};
+    struct buffer decoded = {};
     if (!status_is_ok(buffer_reserve(&decoded, 2 * file.size + 1))) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }

@@ -120,7 +120,7 @@ static struct status head_get(struct target *t, const char *name, size_t bytes, 
 struct status object_store_table(struct target *t, const char *name, struct backup_objects *out,
                                  struct errmsg *msg)
 {
-    struct buffer head = {0};
+    struct buffer head = {};
     struct backup_reader *r = NULL;
     struct status s = head_get(t, name, HEAD_BYTES, &head, msg);
     const size_t needed = backup_head_bytes(bytes_of(head.data, head.size));
@@ -376,7 +376,7 @@ static struct status marked_reread(struct contents *c, struct errmsg *msg)
             continue;
         }
         char path[TARGET_PATH_BYTES];
-        struct buffer content = {0};
+        struct buffer content = {};
         bool suspect;
         struct status s = object_read(c->target, o, &content, &suspect, msg);
         buffer_close(&content);
@@ -535,7 +535,7 @@ struct status object_run_rescue(struct object_run *r, const uint8_t *id, bool *r
         return status_ok();
     }
     const struct backup_object old = r->table.items[--r->table.count];
-    struct buffer copy = {0};
+    struct buffer copy = {};
     struct status s = object_store_get(r->contents.target, &old, &copy, msg);
     const struct bytes content = bytes_of(copy.data, copy.size);
     *reused = status_is_ok(s);

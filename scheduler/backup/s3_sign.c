@@ -95,7 +95,7 @@ static struct status canonical_write(struct signing *g, const struct s3_request 
 static struct status signature_compute(const struct signing *g, const char *region,
                                        const char *secret, char hex[HEX_BYTES])
 {
-    uint8_t digest[SHA256_DIGEST_LENGTH] = {0};
+    uint8_t digest[SHA256_DIGEST_LENGTH] = {};
     char key[S3_KEY_BYTES_MAX + sizeof "AWS4"], text[256];
     bool ok = SHA256(g->canonical.data, g->canonical.size, digest) != NULL;
     hex_format(bytes_of(digest, sizeof digest), hex);

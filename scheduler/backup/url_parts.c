@@ -38,14 +38,14 @@ static bool parts_copy(CURLU *url, struct url_parts *out)
 
 struct status url_parts_read(const char *url, struct url_parts *out, struct errmsg *msg)
 {
-    *out = (struct url_parts){0};
+    *out = (struct url_parts){};
     TRY(curl_lib_load(msg));
     CURLU *parsed = mem_must(curl_lib.url());
     const bool good =
         curl_lib.url_set(parsed, CURLUPART_URL, url, 0) == CURLUE_OK && parts_copy(parsed, out);
     curl_lib.url_cleanup(parsed);
     if (!good) {
-        *out = (struct url_parts){0};
+        *out = (struct url_parts){};
         return status_fail(msg, STATUS_INVALID,
                            "the URL is not of the form SCHEME://HOST[:PORT][/PATH]");
     }

@@ -21,8 +21,8 @@ struct handler_row {
 #define ROW_CHECKED(check, fn) ROW_COMMAND(fn)
 #define ROW(request, permission, object, audit, handler) {.name = (request), ROW_##handler},
 
-static const struct handler_row queries[] = {QUERIES(ROW){0}};
-static const struct handler_row actions[] = {ACTIONS(ROW){0}};
+static const struct handler_row queries[] = {QUERIES(ROW){}};
+static const struct handler_row actions[] = {ACTIONS(ROW){}};
 
 /* Returns the empty last row for an unknown name. */
 static const struct handler_row *row_find(const struct handler_row *row, const char *name)

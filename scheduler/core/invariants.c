@@ -171,9 +171,9 @@ static void count_calls(struct call_load *sum, const struct attempt *list)
 
 static void check_namespace_calls(const struct namespace_state *n)
 {
-    struct call_load sum = {0};
+    struct call_load sum = {};
     for (const struct function_state *f = n->functions; f != NULL; f = f->space_next) {
-        struct call_load own = {0};
+        struct call_load own = {};
         count_calls(&own, f->queue);
         for (const struct revision_state *s = f->sides; s != NULL; s = s->next) {
             count_calls(&own, s->pinned);

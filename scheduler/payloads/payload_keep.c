@@ -351,7 +351,7 @@ static void on_synced(struct payload_op *op)
 
 static void sync_step(struct payloads *p, uint64_t now_us)
 {
-    const struct digest none = {{0}};
+    const struct digest none = {};
     struct payload_op *op = p->syncing || !p->sync_due || now_us < p->sync_us
                                 ? NULL
                                 : payload_op_new(PAYLOAD_OP_SYNC, &none, NULL, on_synced, p);

@@ -194,7 +194,7 @@ static void load_free(struct payloads *p, struct payload_load *l)
 /* Sends the message, whole; without data: an outcome that says so. */
 static void load_send(struct payloads *p, struct payload_load *l, const struct payload_blob *data)
 {
-    struct arena arena = {0};
+    struct arena arena = {};
     struct message m;
     struct errmsg msg = {.text = ""};
     struct status decoded =
@@ -204,17 +204,17 @@ static void load_send(struct payloads *p, struct payload_load *l, const struct p
         LOG_ERROR("out of memory; a message with a payload is lost");
     } else if (m.type == MESSAGE_INVOKE) {
         m.invoke.payload = payload_blob_bytes(data);
-        m.invoke.payload_ref = (struct digest){{0}};
+        m.invoke.payload_ref = (struct digest){};
         p->env.send(p->env.data, l->peer, &m);
         p->env.input_sent(p->env.data, &m);
     } else if (data != NULL) {
         m.outcome.output = payload_blob_bytes(data);
-        m.outcome.output_ref = (struct digest){{0}};
+        m.outcome.output_ref = (struct digest){};
         p->env.send(p->env.data, l->peer, &m);
     } else {
         m.outcome.code = STATUS_UNAVAILABLE;
         m.outcome.message = "no reachable scheduler has the output; try again";
-        m.outcome.output_ref = (struct digest){{0}};
+        m.outcome.output_ref = (struct digest){};
         p->env.send(p->env.data, l->peer, &m);
     }
     arena_close(&arena);
@@ -456,7 +456,7 @@ static void outcome_take(struct payloads *p, uint64_t peer, const struct message
         struct message busy = *m;
         busy.outcome.code = STATUS_LIMIT;
         busy.outcome.message = "too many outputs are being read; try again";
-        busy.outcome.output_ref = (struct digest){{0}};
+        busy.outcome.output_ref = (struct digest){};
         p->stats.load_failures++;
         p->env.send(p->env.data, peer, &busy);
     }

@@ -273,7 +273,7 @@ static struct status unseal(const struct payload_store *s, const struct digest *
         return status_fail(msg, STATUS_UNAVAILABLE,
                            "payload %s is encrypted, and this scheduler has no cluster key", name);
     }
-    struct buffer plain = {0};
+    struct buffer plain = {};
     struct status status = s->config.sealing.open(s->config.sealing.data, digest,
                                                   bytes_of(data->data, data->size), key, &plain);
     if (!status_is_ok(status)) {
@@ -290,7 +290,7 @@ static struct status read_checked(const struct payload_store *s, const struct di
                                   const char *name, struct buffer *out, struct errmsg *msg)
 {
     char key_file[KEY_NAME_BYTES];
-    struct buffer key = {0};
+    struct buffer key = {};
     payload_file_key(name, key_file);
     TRY(stored_read(s, name, PAYLOAD_STORE_BYTES_MAX + SEAL_ROOM_BYTES, out, msg));
     struct status status = stored_read(s, key_file, SEAL_ROOM_BYTES, &key, msg);
@@ -436,7 +436,7 @@ static struct status payload_write(struct payload_store *s, const char *name, st
 static struct status seal_and_write(struct payload_store *s, const struct digest *digest,
                                     const char *name, struct bytes data, struct errmsg *msg)
 {
-    struct buffer file = {0}, key_file = {0};
+    struct buffer file = {}, key_file = {};
     struct bytes out = data;
     if (s->config.sealing.seal != NULL) {
         struct status sealed =
@@ -467,7 +467,7 @@ static struct status put_locked(struct payload_store *s, const struct digest *di
 {
     char name[NAME_BYTES];
     if (payload_file_find(s, digest, name)) {
-        struct buffer there = {0};
+        struct buffer there = {};
         struct status status = read_or_remove(s, digest, name, &there, msg);
         if (there.data != NULL) {
             mem_wipe(there.data, there.capacity);

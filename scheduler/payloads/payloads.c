@@ -165,12 +165,12 @@ static struct digest *ref_of(struct message *m)
 static void job_end(struct payload_job *job, enum status_code code, const char *text)
 {
     struct payloads *p = job->p;
-    struct arena arena = {0};
+    struct arena arena = {};
     struct message m;
     struct errmsg msg = {.text = ""};
     uint64_t peer = job->peer;
     /* While it is hashed, the digest belongs to the thread. */
-    struct digest digest = job->hashed ? job->op.digest : (struct digest){{0}};
+    struct digest digest = job->hashed ? job->op.digest : (struct digest){};
     char why[ERRMSG_BYTES_MAX]; /* text may be the job's */
     (void)snprintf(why, sizeof why, "%s", text);
     struct status decoded =
@@ -179,7 +179,7 @@ static void job_end(struct payload_job *job, enum status_code code, const char *
     bool no_space = code == STATUS_LIMIT || code == STATUS_IO;
     if (status_is_ok(decoded) && code == STATUS_OK && m.type != MESSAGE_RESULT) {
         /* What the core would refuse by now must not stay on disk. */
-        code = p->env.check(p->env.data, peer, &m, &(struct payloads_storing){0}, &msg).code;
+        code = p->env.check(p->env.data, peer, &m, &(struct payloads_storing){}, &msg).code;
         (void)snprintf(why, sizeof why, "%s", msg.text);
     }
     job->accepted = status_is_ok(decoded) && code == STATUS_OK;
@@ -463,7 +463,7 @@ static struct status job_start(struct payloads *p, uint64_t peer, const struct m
 static void spawn_receive(struct payloads *p, uint64_t peer, const struct message *m)
 {
     struct message clean = *m;
-    clean.spawn.payload_ref = (struct digest){{0}};
+    clean.spawn.payload_ref = (struct digest){};
     clean.spawn.payload_bytes = 0;
     struct bytes payload = m->spawn.payload;
     enum payloads_class class = p->env.function_class(p->env.data, m->spawn.function);
@@ -495,7 +495,7 @@ static void part_receive(struct payloads *p, uint64_t peer, const struct message
     struct message clean = *m;
     const struct bytes data = m->part_put.data;
     clean.part_put.data = bytes_of(NULL, 0);
-    clean.part_put.ref = (struct digest){{0}};
+    clean.part_put.ref = (struct digest){};
     clean.part_put.bytes = (uint32_t)data.size;
     if (m->part_put.drop) {
         p->env.core(p->env.data, peer, &clean);
@@ -544,7 +544,7 @@ static void output_store(struct payloads *p, uint64_t peer, const struct message
 static void result_receive(struct payloads *p, uint64_t peer, const struct message *m)
 {
     struct message clean = *m;
-    clean.result.output_ref = (struct digest){{0}};
+    clean.result.output_ref = (struct digest){};
     clean.result.output_bytes = 0;
     clean.result.upload_bytes = m->result.output.size == 0 ? m->result.upload_bytes : 0;
     struct bytes output = m->result.output;

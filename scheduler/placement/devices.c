@@ -110,7 +110,7 @@ void devices_init(struct devices *d, struct device_kinds *kinds,
                   const struct gpu_inventory *inventory)
 {
     const uint32_t count = devices_among(inventory);
-    *d = (struct devices){0};
+    *d = (struct devices){};
     if (count == 0) {
         return;
     }
@@ -143,7 +143,7 @@ void devices_close(struct devices *d, struct device_kinds *kinds)
         mem_free(d->all[i].uuid);
     }
     mem_free(d->all);
-    *d = (struct devices){0};
+    *d = (struct devices){};
 }
 
 uint64_t devices_options(const struct devices *d, const struct fleet_group *g,

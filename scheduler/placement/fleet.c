@@ -56,7 +56,7 @@ void fleet_gain(struct fleet *f, struct fleet_node *n)
 
 static void check_node(const struct fleet_node *n)
 {
-    struct fleet_use use = {0};
+    struct fleet_use use = {};
     const struct fleet_hold *h;
     DL_FOREACH(n->holds, h) {
         CHECK(h->node == n);
@@ -79,7 +79,7 @@ static void check_node(const struct fleet_node *n)
 
 void fleet_check(const struct fleet *f)
 {
-    struct fleet_totals sum = {0};
+    struct fleet_totals sum = {};
     const struct fleet_node *n;
     DL_FOREACH(f->nodes, n) {
         check_node(n);

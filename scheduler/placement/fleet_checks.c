@@ -129,7 +129,7 @@ uint32_t fleet_failing(const struct fleet_group *g, const struct fleet_node *n,
 
 uint32_t fleet_failing_empty(const struct fleet_group *g, const struct fleet_node *n)
 {
-    return failing(g, n, (struct fleet_use){0}, &(struct gone){.all = true});
+    return failing(g, n, (struct fleet_use){}, &(struct gone){.all = true});
 }
 
 bool fleet_fits(const struct fleet_group *g, const struct fleet_node *n)

@@ -35,7 +35,7 @@ static void use_add(struct device_use *use, const struct fleet_hold *h)
 struct device_use fleet_holds_on(const struct fleet_node *n, uint32_t device,
                                  const struct gone *gone)
 {
-    struct device_use use = {0};
+    struct device_use use = {};
     const struct fleet_hold *h;
     DL_FOREACH(n->holds, h) {
         if ((h->devices >> device & 1) != 0 && !fleet_hold_is_gone(h, gone)) {

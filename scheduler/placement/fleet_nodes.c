@@ -240,7 +240,7 @@ void fleet_node_open(struct fleet *f, struct fleet_node *n, bool open)
 void fleet_node_remove(struct fleet *f, struct fleet_node *n)
 {
     CHECK(n->holds == NULL);
-    fleet_node_describe(f, n, &(struct fleet_facts){0});
+    fleet_node_describe(f, n, &(struct fleet_facts){});
     mem_free(n->volumes.all);
     tag_set_close(&n->tags, &f->tags);
     DL_DELETE(f->nodes, n);

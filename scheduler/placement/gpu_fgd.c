@@ -11,10 +11,10 @@ static float fragments_after(const struct gpu_mix *mix, const struct vacancy *v,
     const struct devices *d = v->devices;
     const float cpu_millis = v->cpu_millis - (float)s->cpu_millis;
     const float memory_bytes = v->memory_bytes - (float)s->memory_bytes;
-    float sums[BLOCK] = {0};
+    float sums[BLOCK] = {};
     for (size_t first = 0; first < mix->columns_count; first += BLOCK) {
         const struct gpu_mix_needs *needs = &mix->needs;
-        float all = 0, usable[BLOCK] = {0}, devices[BLOCK] = {0};
+        float all = 0, usable[BLOCK] = {}, devices[BLOCK] = {};
         for (uint32_t k = 0; k < d->count; k++) {
             const uint32_t millis = device_rest(&d->all[k]) - (taken >> k & 1 ? s->gpu_millis : 0);
             if (millis == 0) {
@@ -43,7 +43,7 @@ static float fragments_after(const struct gpu_mix *mix, const struct vacancy *v,
 
 float gpu_fgd_fragments(const struct gpu_mix *mix, const struct vacancy *v)
 {
-    return fragments_after(mix, v, &(struct shape){0}, 0);
+    return fragments_after(mix, v, &(struct shape){}, 0);
 }
 
 struct device_move gpu_fgd_move(const struct gpu_mix *mix, const struct vacancy *v, float fragments,

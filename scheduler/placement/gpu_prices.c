@@ -33,7 +33,7 @@ struct fillings {
 /* Begins with one pattern for each size: as many of it as fit. */
 static void problem_init(struct problem *p, const struct gpu_mix *mix)
 {
-    double demand[CELLS + 1] = {0};
+    double demand[CELLS + 1] = {};
     for (size_t i = 0; i < mix->columns_count; i++) {
         if (mix->columns[i].gpus == 1) {
             demand[gpu_prices_cells(mix->columns[i].gpu_millis)] += (double)mix->shares[i];
@@ -80,7 +80,7 @@ static void fillings_init(struct fillings *f, const struct problem *p)
 /* False: no pattern would save devices. */
 static bool pattern_find(const struct problem *p, struct pattern *out)
 {
-    *out = (struct pattern){0};
+    *out = (struct pattern){};
     for (size_t i = 0; i < p->count; i++) {
         if (p->prices[i] < -TINY) {
             out->pieces[i] = -1;
@@ -103,7 +103,7 @@ static bool pattern_find(const struct problem *p, struct pattern *out)
 /* The pattern takes the row that it uses up first. False: there is none. */
 static bool pivot(struct problem *p, const struct pattern *pattern)
 {
-    double uses[SIZES_MAX] = {0};
+    double uses[SIZES_MAX] = {};
     size_t leaves = SIZES_MAX;
     for (size_t r = 0; r < p->count; r++) {
         for (size_t i = 0; i < p->count; i++) {
@@ -146,7 +146,7 @@ void gpu_prices_init(struct gpu_prices *prices, const struct gpu_mix *mix)
         prices_derive(p);
     }
     fillings_init(&f, p);
-    *prices = (struct gpu_prices){0};
+    *prices = (struct gpu_prices){};
     for (size_t i = 0; i < p->count; i++) {
         prices->of_share[p->cells[i]] = (float)p->prices[i];
     }

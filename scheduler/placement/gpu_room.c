@@ -77,14 +77,14 @@ static void node_after(struct gpu_room_node *out, const struct gpu_room *r, cons
 void gpu_room_node_init(struct gpu_room_node *out, const struct gpu_room *r,
                         const struct vacancy *v)
 {
-    node_after(out, r, v, &(struct shape){0}, 0);
+    node_after(out, r, v, &(struct shape){}, 0);
 }
 
 /* The copies of the columns from first on. hopeful: 1, or 0 to count only what fits. */
 static inline void block_copies(const struct gpu_room *r, const struct gpu_room_node *n,
                                 size_t first, float hopeful, float *restrict out)
 {
-    float by_gpus[BLOCK] = {0}, gap[BLOCK] = {0};
+    float by_gpus[BLOCK] = {}, gap[BLOCK] = {};
     for (uint32_t b = 0; b < n->banks_count; b++) {
         const struct gpu_room_bank bank = n->banks[b];
         for (size_t i = 0; i < BLOCK; i++) {
@@ -150,7 +150,7 @@ struct device_move gpu_room_move(const struct gpu_room *r, const struct vacancy 
     struct device_move move = {
         .devices = shape_shares(s) ? device_for_share(r, v->devices, s, options) : options};
     struct gpu_room_node after;
-    float lost[BLOCK] = {0};
+    float lost[BLOCK] = {};
     node_after(&after, r, v, s, move.devices);
     for (size_t first = 0; first < r->mix->columns_count; first += BLOCK) {
         float left[BLOCK];

@@ -11,7 +11,7 @@ enum { ABSENCE_US_MIN = 500000 };
 void load_levels_close(struct load_levels *l)
 {
     mem_free(l->levels);
-    *l = (struct load_levels){0};
+    *l = (struct load_levels){};
 }
 
 static bool level_add(struct load_levels *l)
@@ -29,7 +29,7 @@ static bool level_add(struct load_levels *l)
         l->levels = levels;
         l->capacity = capacity;
     }
-    l->levels[l->reached++] = (struct load_level){0};
+    l->levels[l->reached++] = (struct load_level){};
     return true;
 }
 

@@ -73,7 +73,7 @@ void load_target_note(struct load_target *t, const struct load_sample *s, uint64
                        instances_for(4 * t->slots, s->slots_max) <= 1 &&
                        s->cpu_percent < LOAD_SATURATED_PERCENT;
     if (t->instances == 0 && light) {
-        *t = (struct load_target){0};
+        *t = (struct load_target){};
     }
 }
 

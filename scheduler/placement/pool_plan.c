@@ -37,7 +37,7 @@ static void take(struct pool_plan *p, struct plan_item *i, struct plan_node *to,
     const bool works =
         i->use == PLAN_WORKS || i->use == PLAN_FUTURE || (i->use == PLAN_WAITS && to != i->home);
     struct text uuids[GPUS_MAX];
-    struct fleet_claim claim = {.revision = counts ? &g->ask.revision : &(struct digest){{0}},
+    struct fleet_claim claim = {.revision = counts ? &g->ask.revision : &(struct digest){},
                                 .cpu_millis = works ? g->ask.shape.cpu_millis : 0,
                                 .memory_bytes = weighs ? g->ask.shape.memory_bytes : 0,
                                 .gpus = uuids,

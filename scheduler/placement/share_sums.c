@@ -42,7 +42,7 @@ static void tree_add(struct share_tree *t, int64_t part, int64_t times)
 /* The total of the buckets 1 to last, without the part own. */
 static struct share_bucket total_through(const struct share_tree *t, unsigned last, int64_t own)
 {
-    struct share_bucket total = {0};
+    struct share_bucket total = {};
     if (own > 0 && bucket_of(own) <= last) {
         total = (struct share_bucket){.count = -1, .sum = -own};
     }
@@ -74,7 +74,7 @@ static uint32_t node_take(struct share_levels *t)
         return unused;
     }
     t->nodes = mem_must(mem_grow(t->nodes, t->count, &t->capacity, sizeof *t->nodes));
-    t->nodes[t->count] = (struct share_node){0};
+    t->nodes[t->count] = (struct share_node){};
     return (uint32_t)t->count++;
 }
 
@@ -146,5 +146,5 @@ void share_sums_change(struct share_sums *s, struct share_parts from, struct sha
 void share_sums_close(struct share_sums *s)
 {
     mem_free(s->surplus.nodes);
-    *s = (struct share_sums){0};
+    *s = (struct share_sums){};
 }

@@ -226,5 +226,5 @@ void tag_set_close(struct tag_set *s, struct tags *t)
         (void)tag_set_remove(s, t, s->entries[s->count - 1].tag);
     }
     mem_free(s->entries);
-    *s = (struct tag_set){0};
+    *s = (struct tag_set){};
 }

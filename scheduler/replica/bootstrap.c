@@ -70,8 +70,8 @@ static struct status write_configuration(const struct replica_config *config, co
 {
     uv_loop_t loop;
     struct raft_uv_transport transport;
-    struct raft_io io = {0};
-    struct raft raft = {0};
+    struct raft_io io = {};
+    struct raft raft = {};
     struct raft_fsm fsm = {.version = 1, .apply = fsm_none};
     if (uv_loop_init(&loop) != 0) {
         return status_fail(msg, STATUS_NOMEM, "event loop");

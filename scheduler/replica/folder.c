@@ -286,7 +286,7 @@ void folder_newest_snapshot(const char *folder, char *out, size_t capacity)
     if (d == NULL) {
         return;
     }
-    struct timespec newest = {0};
+    struct timespec newest = {};
     for (struct dirent *e = readdir(d); e != NULL; e = readdir(d)) {
         struct stat st;
         size_t length = strlen(e->d_name);

@@ -95,7 +95,7 @@ static int snapshot_bufs(struct parts *state, struct raft_buffer *bufs[], unsign
     *bufs = all;
     *n_bufs = (unsigned)state->count + 1;
     mem_free(state->items);
-    *state = (struct parts){0};
+    *state = (struct parts){};
     return 0;
 }
 
@@ -103,7 +103,7 @@ static int snapshot_bufs(struct parts *state, struct raft_buffer *bufs[], unsign
 static int fsm_snapshot_async(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigned *n_bufs)
 {
     const struct replica *r = fsm->data;
-    struct parts state = {0};
+    struct parts state = {};
     struct status s = r->events.snapshot_encode(r->events.data, r->pin, &state);
     int rv = RAFT_NOMEM;
     if (status_is_ok(s) && parts_size(&state) >= r->snapshot_free_bytes) {

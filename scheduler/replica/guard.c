@@ -469,7 +469,7 @@ void guard_receive(struct guard *g, struct raft_message *message)
     g->answer.id = message->server_id;
     g->answer.address = message->server_address;
     give(g, message);
-    g->answer = (struct guard_answer){0};
+    g->answer = (struct guard_answer){};
     guard_conf_settle(g);
 }
 

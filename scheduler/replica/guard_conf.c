@@ -111,7 +111,7 @@ void guard_conf_close(struct guard *g)
 {
     confs_truncate(&g->confs, 0);
     mem_free(g->confs.items);
-    g->confs = (struct guard_confs){0};
+    g->confs = (struct guard_confs){};
 }
 
 static int push_copy(struct guard *g, uint64_t index, const struct raft_configuration *from)

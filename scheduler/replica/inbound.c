@@ -7,7 +7,7 @@
 void inbound_close(struct inbound *in)
 {
     raft_free(in->data);
-    *in = (struct inbound){0};
+    *in = (struct inbound){};
 }
 
 static bool same_snapshot(const struct inbound *in, uint64_t from, const struct wire_part *part)
@@ -69,8 +69,8 @@ struct status inbound_put(struct inbound *in, uint64_t from, const struct wire_p
         inbound_close(in);
         in->from = from;
         in->head = *part;
-        in->head.conf = (struct raft_configuration){0};
-        in->head.data = (struct bytes){0};
+        in->head.conf = (struct raft_configuration){};
+        in->head.data = (struct bytes){};
         in->data = data;
     }
     in->seen_ms = now_ms;

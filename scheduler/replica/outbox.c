@@ -7,7 +7,7 @@
 
 void outbox_init(struct outbox *o)
 {
-    *o = (struct outbox){0};
+    *o = (struct outbox){};
 }
 
 void outbox_close(struct outbox *o)
@@ -15,7 +15,7 @@ void outbox_close(struct outbox *o)
     CHECK(o->queued.count == 0);
     mem_free(o->queued.items);
     mem_free(o->spare.items);
-    *o = (struct outbox){0};
+    *o = (struct outbox){};
 }
 
 static void item_close(struct outbox_item *item)
@@ -41,7 +41,7 @@ static struct outbox_item *item_push(struct outbox_list *list, bool completion_o
         list->capacity = capacity;
     }
     struct outbox_item *item = &list->items[list->count++];
-    *item = (struct outbox_item){0};
+    *item = (struct outbox_item){};
     return item;
 }
 
@@ -75,7 +75,7 @@ static void push_bytes(struct outbox *o, uint64_t id, const char *address, bool 
     item->address = copy;
     item->bulk = bulk;
     item->bytes = *bytes;
-    *bytes = (struct buffer){0};
+    *bytes = (struct buffer){};
 }
 
 /* How many entries from `first` on travel in one message: at least one. */
@@ -157,7 +157,7 @@ static int send_append(struct outbox *o, const struct raft_message *message)
     }
     unsigned first = 0;
     do {
-        struct buffer bytes = {0};
+        struct buffer bytes = {};
         unsigned count = append_run(&args, first);
         if (!status_is_ok(wire_put_append(&bytes, &args, first, count))) {
             buffer_close(&bytes);
@@ -171,7 +171,7 @@ static int send_append(struct outbox *o, const struct raft_message *message)
 
 static int send_whole(struct outbox *o, const struct raft_message *message)
 {
-    struct buffer bytes = {0};
+    struct buffer bytes = {};
     if (!status_is_ok(wire_put(&bytes, message))) {
         buffer_close(&bytes);
         return RAFT_NOMEM;
@@ -184,7 +184,7 @@ static void bulk_end(struct outbox *o, struct outbox_bulk *b, int status)
 {
     push_completion(o, b->req, b->cb, status);
     mem_free(b->address);
-    *b = (struct outbox_bulk){0};
+    *b = (struct outbox_bulk){};
 }
 
 static void bulk_send_part(struct outbox *o, struct outbox_bulk *b)
@@ -195,7 +195,7 @@ static void bulk_send_part(struct outbox *o, struct outbox_bulk *b)
     part.offset = b->acked;
     part.data = bytes_of(b->data + b->acked, size);
     b->resend_ms = o->now_ms + OUTBOX_RESEND_MS;
-    struct buffer bytes = {0};
+    struct buffer bytes = {};
     if (!status_is_ok(wire_put_part(&bytes, &part))) {
         buffer_close(&bytes);
         return;
@@ -276,7 +276,7 @@ int outbox_send(struct outbox *o, struct raft_io_send *req, const struct raft_me
 
 void outbox_ack(struct outbox *o, uint64_t to, const char *address, const struct wire_part_ack *ack)
 {
-    struct buffer bytes = {0};
+    struct buffer bytes = {};
     if (!status_is_ok(wire_put_ack(&bytes, ack))) {
         buffer_close(&bytes);
         return;
@@ -326,7 +326,7 @@ void outbox_ship(struct outbox *o, const struct replica_events *events)
 {
     struct outbox_list list = o->queued;
     o->queued = o->spare;
-    o->spare = (struct outbox_list){0};
+    o->spare = (struct outbox_list){};
     for (size_t i = 0; i < list.count; i++) {
         struct outbox_item *item = &list.items[i];
         if (item->id != 0 && !o->muted) {

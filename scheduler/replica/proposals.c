@@ -14,7 +14,7 @@ void proposals_close(struct proposals *p)
     mem_free(p->tickets);
     mem_free(p->bufs);
     mem_free(p->ring);
-    *p = (struct proposals){0};
+    *p = (struct proposals){};
 }
 
 struct status command_unwrap(struct bytes stored, struct bytes *out)

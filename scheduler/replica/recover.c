@@ -40,7 +40,7 @@ static struct status folder_take(const char *folder, int *lock, struct errmsg *m
 static struct status visit_open(struct visit *v, const char *folder, uint64_t id,
                                 const char *address, struct errmsg *msg)
 {
-    *v = (struct visit){0};
+    *v = (struct visit){};
     TRY(folder_fill_segments(folder, SEGMENT_BYTES, msg));
     if (uv_loop_init(&v->loop) != 0) {
         return status_fail(msg, STATUS_NOMEM, "event loop");

@@ -80,7 +80,7 @@ static int freeing_run(struct raft_io_async_work *req)
 {
     struct freeing *f = req->data;
     garbage_free(f->garbage);
-    f->garbage = (struct tasks_garbage){0};
+    f->garbage = (struct tasks_garbage){};
     return 0;
 }
 

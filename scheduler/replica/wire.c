@@ -231,7 +231,7 @@ static struct status fill_entries(struct reader *r, struct raft_entry *entries, 
 
 static struct status decode_append(struct reader *r, struct raft_append_entries *out)
 {
-    struct raft_append_entries args = {0};
+    struct raft_append_entries args = {};
     args.term = reader_u64(r);
     args.prev_log_index = reader_u64(r);
     args.prev_log_term = reader_u64(r);
@@ -277,7 +277,7 @@ static struct status decode_configuration(struct reader *r, struct raft_configur
     }
     struct status s = status_ok();
     for (uint8_t i = 0; i < n && status_is_ok(s); i++) {
-        char text[REPLICA_ADDRESS_BYTES_MAX + 1] = {0};
+        char text[REPLICA_ADDRESS_BYTES_MAX + 1] = {};
         uint64_t id = reader_u64(r);
         uint8_t role = reader_u8(r);
         struct bytes address = reader_bytes(r, reader_u8(r));
@@ -301,7 +301,7 @@ static struct status decode_configuration(struct reader *r, struct raft_configur
 
 static struct status decode_part(struct reader *r, struct wire_part *out)
 {
-    struct wire_part part = {0};
+    struct wire_part part = {};
     part.term = reader_u64(r);
     part.last_index = reader_u64(r);
     part.last_term = reader_u64(r);
@@ -326,7 +326,7 @@ static struct status decode_part(struct reader *r, struct wire_part *out)
 
 static struct status decode_vote(struct reader *r, struct raft_request_vote *out)
 {
-    struct raft_request_vote v = {0};
+    struct raft_request_vote v = {};
     v.term = reader_u64(r);
     v.candidate_id = reader_u64(r);
     v.last_log_index = reader_u64(r);
@@ -343,7 +343,7 @@ static struct status decode_vote(struct reader *r, struct raft_request_vote *out
 
 static struct status decode_vote_result(struct reader *r, struct raft_request_vote_result *out)
 {
-    struct raft_request_vote_result v = {0};
+    struct raft_request_vote_result v = {};
     v.term = reader_u64(r);
     uint8_t granted = reader_u8(r);
     uint8_t pre_vote = reader_u8(r);
@@ -401,7 +401,7 @@ struct status wire_decode(struct bytes in, struct wire_message *out)
     if (in.size > REPLICA_MESSAGE_BYTES_MAX || reader_u8(&r) != WIRE_VERSION) {
         return invalid();
     }
-    struct wire_message m = {0};
+    struct wire_message m = {};
     m.type = (enum wire_type)reader_u8(&r);
     if (reader_u16(&r) != 0 || r.failed) {
         return invalid();

@@ -214,7 +214,7 @@ static struct router_permit *permit_expect(struct router *r, const struct router
 
 void router_expect(struct router *r, const char *function)
 {
-    const struct router_permit_key key = http_key(&(struct digest){{0}}, function);
+    const struct router_permit_key key = http_key(&(struct digest){}, function);
     permit_expect(r, &key)->expected = true;
 }
 

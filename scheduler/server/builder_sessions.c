@@ -21,7 +21,7 @@ static bool is_of(const struct core *c, const struct session *p, const struct bu
 static struct session *session_of(struct server *s, struct session *agent, struct id128 instance,
                                   const struct builder_owner *owner)
 {
-    struct digest key = {{0}};
+    struct digest key = {};
     struct session *p;
     memcpy(key.v, &instance, sizeof instance);
     HASH_FIND(by_token, agent->carried, &key, sizeof key, p);

@@ -153,7 +153,7 @@ void forwards_receive(struct server *s, struct session *from, const struct messa
 void forwards_check_token(struct server *s, struct session *from, const struct message *m)
 {
     const struct bytes shown = bytes_of(m->forward.credential, strlen(m->forward.credential));
-    struct digest hash = {{0}};
+    struct digest hash = {};
     struct identity who;
     const bool known =
         status_is_ok(digest_of(&shown, 1, &hash)) && holder_find(s, server_now(s), &hash, &who);

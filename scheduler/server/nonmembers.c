@@ -43,7 +43,7 @@ static bool needs_keys(const struct server *s, const char *name)
 void nonmembers_tell(struct server *s, struct session *p)
 {
     uint64_t id = member_id_of(link_peer(p->link)->name.text);
-    struct buffer keys = {0};
+    struct buffer keys = {};
     if (!is_scheduler(p) || votes(s, id)) {
         return;
     }

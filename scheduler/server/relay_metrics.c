@@ -21,7 +21,7 @@ static void metrics_failure(struct server *s, struct session *to, uint64_t reque
 
 static void metrics_own(struct server *s, struct session *from, uint64_t request)
 {
-    struct buffer text = {0};
+    struct buffer text = {};
     struct status printed = server_metrics_print(s, &text);
     const struct message m = {.type = MESSAGE_METRICS_TEXT,
                               .request = request,

@@ -58,7 +58,7 @@ struct status webhook_request_body(const struct webhook_post *post, const char *
                                    struct buffer *out)
 {
     const char *event = post->test ? "test" : webhook_name(post->kind);
-    AUTO_BUFFER struct buffer text = {0};
+    AUTO_BUFFER struct buffer text = {};
     json_auto_t *alerts = json_array();
     for (const struct alert_notice *n = post->notices; n < post->notices + post->count; n++) {
         TRY(line_put(&text, cluster, n));

@@ -325,7 +325,7 @@ static struct status user_take(const struct sources *s, const struct sso_options
 static struct status userinfo_load(const json_t *claims, const struct id_token_rules *r,
                                    json_t **out, bool *groups_unknown, struct errmsg *msg)
 {
-    struct bytes text = {0};
+    struct bytes text = {};
     const bool has_groups =
         claim_find(claims, sso_option_get(r->options, SSO_GROUPS_CLAIM)) != NULL;
     const bool has_name = claim_find(claims, sso_option_get(r->options, SSO_NAME_CLAIM)) != NULL;
@@ -475,5 +475,5 @@ struct status id_token_verify(struct bytes text, const struct id_token_rules *ru
 void id_token_close(struct id_token *t)
 {
     mem_free(t->groups);
-    *t = (struct id_token){0};
+    *t = (struct id_token){};
 }

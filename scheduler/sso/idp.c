@@ -326,8 +326,8 @@ static struct status form_make(const struct idp *p, const json_t *document,
 static struct status exchange(const struct idp *p, const json_t *document,
                               const struct idp_code *code, json_t **out, struct errmsg *msg)
 {
-    AUTO_BUFFER struct buffer form = {0};
-    AUTO_BUFFER struct buffer credentials = {0};
+    AUTO_BUFFER struct buffer form = {};
+    AUTO_BUFFER struct buffer credentials = {};
     TRY(form_make(p, document, code, &form, &credentials));
     AUTO_REQUEST struct request r = {.url = text_of(document, "token_endpoint"),
                                      .form = (const char *)form.data,

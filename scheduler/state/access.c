@@ -269,7 +269,7 @@ void access_close(struct access *a)
     TABLE_FREE(struct access_role, a->roles);
     TABLE_FREE(struct access_namespace, a->namespaces);
     TABLE_FREE(struct access_use, a->uses);
-    *a = (struct access){0};
+    *a = (struct access){};
 }
 
 struct status access_rights_parse(const struct text *may, size_t count, uint32_t *out,
@@ -622,7 +622,7 @@ static uint32_t keepers_without(const struct catalog *c, const struct access_los
 
 uint32_t access_keepers(const struct catalog *c)
 {
-    return keepers_without(c, &(struct access_loss){0}, UINT32_MAX);
+    return keepers_without(c, &(struct access_loss){}, UINT32_MAX);
 }
 
 struct status access_keepers_check(const struct catalog *c, const struct access_loss *loss,
@@ -632,7 +632,7 @@ struct status access_keepers_check(const struct catalog *c, const struct access_
                                   : loss->user != NULL  ? loss->user
                                                         : loss->emergency;
     if (c->access.mode != ACCESS_ENFORCE || u == NULL ||
-        !is_keeper(c, u, &(struct access_loss){0}) || is_keeper(c, u, loss) ||
+        !is_keeper(c, u, &(struct access_loss){}) || is_keeper(c, u, loss) ||
         keepers_without(c, loss, ACCESS_KEEPERS_MIN) == ACCESS_KEEPERS_MIN) {
         return status_ok();
     }

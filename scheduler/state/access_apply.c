@@ -444,7 +444,7 @@ static struct status emergency_users_check(const struct catalog *c, struct errms
 
 static struct status owners_check(const struct catalog *c, struct errmsg *msg)
 {
-    struct access owned = {0};
+    struct access owned = {};
     for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
         if (strcmp(b->role->name, "owner") == 0 && access_binding_live(b, c->time_ms) &&
             !b->user->suspended && strchr(b->scope.text, '/') == NULL) {

@@ -65,7 +65,7 @@ struct status access_invite_check(const struct catalog *c, const struct command 
         return grants ? status_fail(msg, STATUS_INVALID, "--grant is for --role user")
                       : status_ok();
     }
-    struct access_gift g = {0};
+    struct access_gift g = {};
     TRY(access_has_all(c, actor, MAY(ACCESS_CHANGE), &access_cluster, msg));
     TRY(status_prefix(msg, access_may_be(c, actor, create->name, msg), "a certificate for %.63s",
                       create->name));
@@ -109,7 +109,7 @@ struct status access_welcome_check(struct catalog *c, const struct catalog_token
     if (c->access.mode == ACCESS_UNSET && t->grant[0] == '\0') {
         return status_ok();
     }
-    struct access_gift g = {0};
+    struct access_gift g = {};
     TRY(access_person_check(name, msg));
     TRY(status_prefix(msg, access_has_all(c, t->by, MAY(ACCESS_CHANGE), &access_cluster, msg),
                       "the join token's creator"));
@@ -126,7 +126,7 @@ struct status access_welcome_check(struct catalog *c, const struct catalog_token
 void access_welcome(struct catalog *c, const struct catalog_token *t, const char *name)
 {
     static const char reason[] = "joined with a token";
-    struct access_gift g = {0};
+    struct access_gift g = {};
     if (strcmp(t->role, role_name(ROLE_USER)) != 0) {
         return;
     }
@@ -152,7 +152,7 @@ void access_welcome(struct catalog *c, const struct catalog_token *t, const char
 
 const char *access_join_ended(const struct catalog *c, const struct catalog_token *t)
 {
-    struct access_gift g = {0};
+    struct access_gift g = {};
     if (t->ended[0] != '\0') {
         return t->ended;
     }

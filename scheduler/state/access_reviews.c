@@ -178,7 +178,7 @@ void access_unchecked_each(const struct access *a, uint64_t at_ms,
     if (a->mode == ACCESS_ENFORCE) {
         return;
     }
-    struct access checked = {0};
+    struct access checked = {};
     /* The table is in the order of creation, so a grantor's binding precedes what it granted. */
     for (const struct access_binding *b = a->bindings; b != NULL; b = b->hh.next) {
         if (b->time_ms < a->lowered_ms || b->by[0] == '\0' ||

@@ -432,7 +432,7 @@ void access_token_value_put(struct catalog *c, struct access_token *k, const str
                             const struct access_gift *g, uint64_t overlap_ms)
 {
     access_token_older_put(&c->access, k, k);
-    k->older->review = (struct access_review){0};
+    k->older->review = (struct access_review){};
     k->review = access_review_carried(&c->access, &k->review, k->time_ms);
     HASH_DELETE(by_hash, c->access.tokens_by_hash, k);
     k->hash = *hash;

@@ -187,7 +187,7 @@ static const char *keep(struct arena *a, const char *text)
 void exercise_failing_update(struct catalog_exercise *e, const struct command_exercise *m)
 {
     struct state_exercise *r = &e->record;
-    struct arena arena = {0};
+    struct arena arena = {};
     const size_t all = r->failing_count + m->failed_count;
     struct text *failing = mem_must(arena_zalloc(
         &arena, all < EXERCISE_FAILING_MAX ? all : EXERCISE_FAILING_MAX, sizeof *failing));
@@ -269,7 +269,7 @@ static struct status record_displaced(const struct catalog *c, const struct stat
                                       struct catalog_exercise **out, struct errmsg *msg)
 {
     const bool of_cluster = exercise_is_of_cluster(fresh);
-    struct group kind = {0}, space = {0};
+    struct group kind = {}, space = {};
     for (struct catalog_exercise *e = c->exercises; e != NULL; e = e->next) {
         if (e != replaced && exercise_is_of_cluster(&e->record) == of_cluster) {
             group_add(&kind, e);

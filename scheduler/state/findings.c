@@ -13,7 +13,7 @@
 struct vuln_deadlines vuln_deadlines_of(const struct catalog *c)
 {
     static const char *const defaults[] = {"", "90d", "30d", "7d", "24h"};
-    struct vuln_deadlines d = {.ms = {0}};
+    struct vuln_deadlines d = {.ms = {}};
     for (enum vuln_severity s = VULN_LOW; s <= VULN_CRITICAL; s++) {
         char key[32];
         (void)snprintf(key, sizeof key, VULN_SETTINGS "%s", vuln_severity_name(s));

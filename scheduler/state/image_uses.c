@@ -16,7 +16,7 @@ struct hold_search {
 
 static bool hold_visit(const struct catalog *c, const struct job *j, struct hold_search search)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct state_job content;
     jobs_content(&c->jobs, j, &a, &content);
     const struct hold_options *o = content.options;
@@ -149,7 +149,7 @@ static void all_mark(const struct catalog *c, const struct image_spec *incoming,
 
 void image_uses_mark(const struct catalog *c, const struct image_spec *incoming)
 {
-    all_mark(c, incoming, (struct revision_filter){0});
+    all_mark(c, incoming, (struct revision_filter){});
 }
 
 void image_uses_mark_without(const struct catalog *c, struct revision_filter ignored)

@@ -175,7 +175,7 @@ void images_close(struct image_table *t)
     while (t->images != NULL) {
         image_remove(t, t->images);
     }
-    *t = (struct image_table){0};
+    *t = (struct image_table){};
 }
 
 struct catalog_image *images_find(const struct image_table *t, const char *ref)
@@ -508,7 +508,7 @@ static void run_adopt(struct catalog_image *i, const struct image_spec *spec)
 {
     if (i->spec.run_count == 0 && spec->run_count > 0 &&
         (!catalog_image_is_layer(i) || spec->build_keys.size > 0)) {
-        struct image_spec copy = {0};
+        struct image_spec copy = {};
         (void)mem_must(status_is_ok(image_spec_copy(&i->arena, spec, &copy)) ? i : NULL);
         i->spec.run = copy.run;
         i->spec.run_count = copy.run_count;

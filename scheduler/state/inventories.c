@@ -283,7 +283,7 @@ static void version_follow(struct catalog *c, struct subject_key key, const stru
 
 void inventories_follow(struct catalog *c, const struct command *cmd)
 {
-    const struct bytes none = {0};
+    const struct bytes none = {};
     if (cmd->type == COMMAND_DEPLOY) {
         const struct command_deploy *d = &cmd->command_deploy;
         version_follow(c, key_of_function(d->spec->name), &d->revision, d->inventory);

@@ -175,7 +175,7 @@ struct machine_size *machine_size_copy(struct arena *a, const struct machine_siz
 /* The spec may borrow from the pool. */
 static void spec_put(struct catalog_pool *p, const struct pool_spec *spec)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct pool_spec copy = *spec;
     copy.name = p->name;
     copy.size = machine_size_copy(&a, spec->size);

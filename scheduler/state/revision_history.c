@@ -83,7 +83,7 @@ static struct catalog_revision *oldest_unneeded(const struct catalog_function *f
 
 struct catalog_revision *revision_history_expendable_beside(const struct catalog_function *f)
 {
-    return oldest_unneeded(f, (struct bytes){0});
+    return oldest_unneeded(f, (struct bytes){});
 }
 
 struct catalog_revision *revision_history_expendable(const struct catalog *c,

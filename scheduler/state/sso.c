@@ -63,7 +63,7 @@ static struct name name_with_digest(const char *prefix, const char *text)
     const struct bytes part = bytes_of(text, strlen(text));
     (void)mem_must(status_is_ok(digest_of(&part, 1, &digest)) ? &digest : NULL);
     hex_format(bytes_of(digest.v, GROUP_DIGEST_BYTES), hex);
-    struct name name = {{0}};
+    struct name name = {};
     (void)snprintf(name.text, sizeof name.text, "%.6s%s--%s", prefix, readable, hex);
     return name;
 }

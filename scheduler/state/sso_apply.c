@@ -44,7 +44,7 @@ static struct status mapping_judge(const struct catalog *c, const char *actor, c
                            "write GROUP=ROLE@SCOPE, such as sre=operator@cluster");
     }
     TRY(name_parse("role", m->value, (size_t)(at - m->value), &role, msg));
-    *g = (struct access_gift){0};
+    *g = (struct access_gift){};
     return access_gift_judge(c, actor, role.text, at + 1, g, msg);
 }
 
@@ -84,7 +84,7 @@ static void group_unmap(struct catalog *c, const char *name)
 static void mappings_apply(struct catalog *c, const struct command *cmd)
 {
     const struct command_sso_set *set = &cmd->command_sso_set;
-    struct access_gift gifts[SSO_MAPPINGS_MAX] = {{0}};
+    struct access_gift gifts[SSO_MAPPINGS_MAX] = {};
     for (size_t i = 0; i < set->groups_count; i++) {
         CHECK(set->groups[i].value[0] == '\0' ||
               status_is_ok(mapping_judge(c, access_actor(cmd), &set->groups[i], &gifts[i], NULL)));

@@ -237,7 +237,7 @@ void chaos_node_start(struct node *n)
     struct replica_config config = config_of(c, n);
     struct replica_events events = events_of(n);
     struct errmsg msg = {.text = ""};
-    n->state = (struct chaos_state){0};
+    n->state = (struct chaos_state){};
     n->fatal = false;
     struct status s = replica_open_sim(&n->replica, c->world, &config, &events, &msg);
     if (status_is_ok(s)) {
@@ -456,8 +456,8 @@ static void heal(struct chaos *c)
 
 static bool members_equal(const struct replica *a, const struct replica *b)
 {
-    struct replica_member ma[REPLICA_MEMBERS_MAX] = {0};
-    struct replica_member mb[REPLICA_MEMBERS_MAX] = {0};
+    struct replica_member ma[REPLICA_MEMBERS_MAX] = {};
+    struct replica_member mb[REPLICA_MEMBERS_MAX] = {};
     size_t na = replica_members(a, ma);
     return na == replica_members(b, mb) && memcmp(ma, mb, na * sizeof ma[0]) == 0;
 }

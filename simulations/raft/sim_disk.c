@@ -65,7 +65,7 @@ void sim_disk_snapshot(struct sim_disk *d, struct sim_snapshot *take, uint64_t t
 {
     sim_snapshot_close(&d->snapshot);
     d->snapshot = *take;
-    *take = (struct sim_snapshot){0};
+    *take = (struct sim_snapshot){};
     uint64_t index = d->snapshot.index;
     if (trailing == 0) {
         drop_front(d, d->count);
@@ -170,5 +170,5 @@ void sim_snapshot_close(struct sim_snapshot *s)
         raft_configuration_close(&s->conf);
         mem_free(s->data);
     }
-    *s = (struct sim_snapshot){0};
+    *s = (struct sim_snapshot){};
 }

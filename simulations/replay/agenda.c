@@ -72,5 +72,5 @@ bool agenda_step(struct agenda *a, int64_t until_us)
 void agenda_close(struct agenda *a)
 {
     mem_free(a->heap);
-    *a = (struct agenda){0};
+    *a = (struct agenda){};
 }

@@ -84,7 +84,7 @@ static void groups_choose(struct plots *p)
 static void stack_fill(const struct plots *p, const struct replay_run *run,
                        enum figures_series series, struct stack *out)
 {
-    *out = (struct stack){0};
+    *out = (struct stack){};
     for (size_t i = 0; i < p->all->workload->functions_count; i++) {
         size_t band = 0;
         while (band < p->named_count && p->named[band] != p->groups[i]) {
@@ -234,7 +234,7 @@ static void plot_write(const struct plots *p, const struct replay_run *run,
 static void table_write(const struct figures *all,
                         void (*fill)(const struct figures *, struct sheet *), FILE *out)
 {
-    struct sheet sheet = {0};
+    struct sheet sheet = {};
     fill(all, &sheet);
     sheet_write_html(&sheet, out);
     sheet_close(&sheet);

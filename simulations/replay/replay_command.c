@@ -181,7 +181,7 @@ static struct status file_read(struct command_line *c, const char *path, struct 
     if (in == NULL) {
         return file_fail(path, msg);
     }
-    struct buffer content = {0};
+    struct buffer content = {};
     struct status s = content_read(in, path, &content, msg);
     (void)fclose(in);
     if (status_is_ok(s)) {
@@ -296,7 +296,7 @@ static struct status run_add(struct command_line *c, const char *idle, const cha
     (void)snprintf(run.label, sizeof run.label, "nodes=%zu%s%s", run.nodes_count,
                    idle == NULL ? "" : "/idle=", run.idle);
     if (c->runs_count == 0) {
-        TRY(replay_check(&c->workload, &(struct replay_run){0}, msg));
+        TRY(replay_check(&c->workload, &(struct replay_run){}, msg));
     }
     if (idle != NULL) {
         TRY(blame(OPTION_IDLE, replay_check(&c->workload, &run, msg), msg));
@@ -369,7 +369,7 @@ static struct status output_save(const struct command_line *c, const struct outp
     if (o->fill == NULL) {
         html_report_write(&all, c->files[0], note, out);
     } else {
-        struct sheet sheet = {0};
+        struct sheet sheet = {};
         o->fill(&all, &sheet);
         sheet_write_csv(&sheet, out);
         sheet_close(&sheet);
@@ -386,7 +386,7 @@ static struct status outputs_write(const struct command_line *c, struct errmsg *
     (void)printf("%s: %s\n", c->files[0], note);
     for (size_t i = 0; i < sizeof outputs / sizeof outputs[0]; i++) {
         if (outputs[i].printed) {
-            struct sheet sheet = {0};
+            struct sheet sheet = {};
             outputs[i].fill(&all, &sheet);
             (void)putchar('\n');
             sheet_write_text(&sheet, stdout);
@@ -423,7 +423,7 @@ static struct status run(struct command_line *c, poptContext context, struct err
 
 int replay_command(int argc, const char **argv)
 {
-    struct command_line c = {0};
+    struct command_line c = {};
     struct errmsg msg = {.text = ""};
     poptContext context = poptGetContext("skep-sim", argc, argv, options, 0);
     poptSetOtherOptionHelp(context, "FILE... [OPTION...]");

@@ -34,12 +34,12 @@ void sheet_close(struct sheet *s)
         mem_free(s->cells[i]);
     }
     mem_free(s->cells);
-    *s = (struct sheet){0};
+    *s = (struct sheet){};
 }
 
 void sheet_write_text(const struct sheet *s, FILE *out)
 {
-    int widths[SHEET_COLUMNS_MAX] = {0};
+    int widths[SHEET_COLUMNS_MAX] = {};
     CHECK(s->columns_count <= SHEET_COLUMNS_MAX);
     for (size_t i = 0; i < s->cells_count; i++) {
         int *width = &widths[i % s->columns_count], size = (int)strlen(s->cells[i]);

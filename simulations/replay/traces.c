@@ -186,7 +186,7 @@ static struct status call_add(struct trace *t, const char *name, struct traced_c
 static struct status row_plain(struct trace *t, struct errmsg *msg)
 {
     char name[NAME_BYTES_MAX + 1];
-    struct traced_call call = {0};
+    struct traced_call call = {};
     if (strcmp(cell(t, 0), "Total") == 0) {
         return status_fail(msg, STATUS_INVALID,
                            "delete the row of totals, or write total if that is a function");
@@ -222,7 +222,7 @@ static struct status row_azure_llm(struct trace *t, struct errmsg *msg)
 static struct status row_alibaba(struct trace *t, struct errmsg *msg)
 {
     char name[NAME_BYTES_MAX + 1];
-    struct traced_call call = {0};
+    struct traced_call call = {};
     if (cell(t, 1)[0] == '\0' || cell(t, 2)[0] == '\0') {
         return status_ok();
     }

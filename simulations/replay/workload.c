@@ -179,5 +179,5 @@ void workload_close(struct workload *w)
     mem_free(w->functions);
     mem_free(w->groups);
     mem_free(w->actions);
-    *w = (struct workload){0};
+    *w = (struct workload){};
 }

@@ -40,7 +40,7 @@ void workload_lines_close(struct workload_lines *l)
 {
     mem_free(l->storage);
     buffer_close(&l->decoded);
-    *l = (struct workload_lines){0};
+    *l = (struct workload_lines){};
 }
 
 /* Returns the next byte; -1 at the end. */

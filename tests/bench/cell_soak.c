@@ -175,7 +175,7 @@ static size_t rules_count(void)
 
 static struct counts count_all(void)
 {
-    struct counts c = {0};
+    struct counts c = {};
     c.processes = descendants_count();
     c.descriptors = folder_count("/proc/self/fd");
     c.mounts = geteuid() == 0 ? cell_once_count_mounts() : 0;
@@ -258,7 +258,7 @@ static void cycle_end(struct cell_once *c, unsigned serial, const struct cgroup_
 
 static void cycles_run(unsigned count, unsigned together, bool with_group)
 {
-    struct cgroup_mounts mounts = {0};
+    struct cgroup_mounts mounts = {};
     struct errmsg msg = {""};
     (void)!status_is_ok(cgroup_mounts_find(&mounts, &msg));
     double begin = cell_once_now_ms();

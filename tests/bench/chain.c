@@ -205,7 +205,7 @@ static int run(const struct chain_roles *roles, unsigned outstanding, double sec
     load.end_ns = load.measure_from_ns + (uint64_t)(seconds * 1e9);
     roles->client(&own, port, &load);
     (void)getrusage(RUSAGE_SELF, &after);
-    struct usage used = {0};
+    struct usage used = {};
     usage_add(&used, &before, -1);
     usage_add(&used, &after, 1);
     for (size_t i = 0; i < PROCESSES; i++) {

@@ -52,7 +52,7 @@ int main(int argc, char **argv)
 {
     struct errmsg msg = {.text = "the filesystem has no extended attributes"};
     struct package p = {.fd = -1};
-    uint64_t ns[STEPS] = {0};
+    uint64_t ns[STEPS] = {};
     if (argc != 3 || access(argv[2], F_OK) == 0) {
         (void)fprintf(stderr, "usage: code_bench SOURCE SCRATCH; SCRATCH must not exist\n");
         return 2;

@@ -260,7 +260,7 @@ static void log_commit(void)
 {
     while (bench.applied < bench.logged) {
         struct log_entry *e = &bench.log[bench.applied++];
-        struct arena arena = {0};
+        struct arena arena = {};
         struct command c;
         struct errmsg msg = {.text = ""};
         CHECK(
@@ -279,7 +279,7 @@ static void log_compact(void)
 {
     for (size_t k = 0; k < bench.logged; k++) {
         buffer_close(&bench.log[k].bytes);
-        bench.log[k] = (struct log_entry){0};
+        bench.log[k] = (struct log_entry){};
     }
     bench.compacted += bench.logged;
     bench.logged = bench.applied = 0;
@@ -439,7 +439,7 @@ static void scheduler_replace(void)
     const struct core_env env = {.send = env_send, .propose = env_propose, .random = env_random};
     const struct identity user = {.role = ROLE_USER, .name.text = "user"};
     core_free(bench.core);
-    bench.core = mem_must(core_new(&env, &(struct core_config){0}));
+    bench.core = mem_must(core_new(&env, &(struct core_config){}));
     core_peer_open(bench.core, bench.now, USER, &user);
     bench.applied = 0;
     for (size_t n = 0; n < bench.nodes_count; n++) {

@@ -41,7 +41,7 @@ static struct core *cluster_new(uint32_t mode, unsigned bindings)
     const struct digest hash = {{1}};
     struct text root = {"alice"};
     struct core *c =
-        mem_must(core_new(&(struct core_env){.send = env_send}, &(struct core_config){0}));
+        mem_must(core_new(&(struct core_env){.send = env_send}, &(struct core_config){}));
     apply(c, (struct command){.type = COMMAND_CLUSTER_VERSION,
                               .command_cluster_version = {VERSION_LATEST}});
     apply(c, (struct command){

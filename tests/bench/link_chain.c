@@ -99,7 +99,7 @@ static void node_open(struct node *n, const struct tls_identity *own)
     log_open("bench", LOG_LEVEL_ERROR, LOG_FORMAT_KV, 2);
     const struct link_events events = {
         .data = n, .on_open = on_open, .on_message = on_message, .on_close = on_close};
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     chain_must(uv_loop_init(&n->loop) == 0, "loop");
     chain_must(status_is_ok(link_hub_open(&n->hub, &n->loop, own, NULL, &events, &msg)), msg.text);
 }

@@ -176,7 +176,7 @@ static void cluster_free(struct cluster *c)
 {
     fleet_check(c->fleet);
     for (size_t i = 0; i < c->machines_count; i++) {
-        fleet_node_describe(c->fleet, c->machines[i].node, &(struct fleet_facts){0});
+        fleet_node_describe(c->fleet, c->machines[i].node, &(struct fleet_facts){});
     }
     while (c->pods_count > 0) {
         depart(c, 0);
@@ -231,7 +231,7 @@ static double unallocated_percent(const struct options *o, const struct openb *t
 static int packing(const struct options *o, struct openb *trace)
 {
     const int policies = o->check ? 1 : POLICIES;
-    double means[POLICIES] = {0};
+    double means[POLICIES] = {};
     bool below = true;
     printf("unallocated GPU in %%, %zu runs\n%-12s %14s %8s%s\n", o->runs, "trace", "published FGD",
            "room", o->check ? "" : "      fgd best fit");

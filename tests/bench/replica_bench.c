@@ -335,7 +335,7 @@ static void bench_snapshots(struct bench *b, const char *name, bool large)
 
 static void nodes_open(struct bench *b, const char *folder, uint32_t threshold)
 {
-    struct replica_member members[NODES] = {0};
+    struct replica_member members[NODES] = {};
     for (size_t i = 0; i < NODES; i++) {
         struct node *n = &b->nodes[i];
         n->bench = b;
@@ -349,7 +349,7 @@ static void nodes_open(struct bench *b, const char *folder, uint32_t threshold)
     }
     for (size_t i = 0; i < NODES; i++) {
         struct node *n = &b->nodes[i];
-        struct errmsg msg = {0};
+        struct errmsg msg = {};
         struct replica_config config = {.folder = n->folder,
                                         .id = n->id,
                                         .address = n->address,
@@ -410,7 +410,7 @@ static void begin(struct bench *b, const char *folder, const char *name, uint32_
     (void)snprintf(path, sizeof path, "%.380s/%s", folder, name);
     CHECK(mkdir(path, 0700) == 0);
     for (size_t i = 0; i < NODES; i++) {
-        b->nodes[i] = (struct node){0};
+        b->nodes[i] = (struct node){};
     }
     nodes_open(b, path, threshold);
     uint64_t end = uv_hrtime() + (uint64_t)SETUP_MS_MAX * 1000000;

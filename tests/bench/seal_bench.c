@@ -33,7 +33,7 @@ static void bench_entries(const struct seal_key *key)
 {
     static uint8_t entry[ENTRY_BYTES];
     struct sealer *s = mem_must(sealer_new());
-    struct buffer sealed = {0}, plain = {0};
+    struct buffer sealed = {}, plain = {};
     const struct bytes aad = bytes_of("log", 3);
     double begin = now_s();
     for (int i = 0; i < ENTRIES; i++) {
@@ -56,8 +56,8 @@ static void bench_entries(const struct seal_key *key)
 static void bench_snapshot(struct keyring *ring)
 {
     static uint8_t block[PARTS_BYTES];
-    struct parts plain = {0}, sealed = {0};
-    struct buffer stored = {0}, opened = {0};
+    struct parts plain = {}, sealed = {};
+    struct buffer stored = {}, opened = {};
     struct snapshot_head head;
     struct errmsg msg = {.text = ""};
     for (int i = 0; i < SNAPSHOT_MIB; i++) {
@@ -84,7 +84,7 @@ static void bench_payload(struct keyring *ring)
 {
     static uint8_t payload[PAYLOAD_BYTES];
     static const struct digest digest = {{1}};
-    struct buffer file = {0}, key_file = {0}, plain = {0};
+    struct buffer file = {}, key_file = {}, plain = {};
     double begin = now_s();
     for (int i = 0; i < TURNS; i++) {
         file.size = 0;

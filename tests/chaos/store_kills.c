@@ -143,7 +143,7 @@ static bool check_one(const struct run *r, struct payload_store *store, uint64_t
 {
     char text[TEXT_BYTES];
     struct digest digest;
-    struct buffer read = {0};
+    struct buffer read = {};
     struct errmsg msg = {.text = ""};
     struct bytes data = payload(i, text, &digest);
     struct status s = status_ok();

@@ -113,7 +113,7 @@ static void take_messages(struct cell_once *c)
 {
     struct errmsg msg = {""};
     while (c->client.open) {
-        struct cell_message m = {0};
+        struct cell_message m = {};
         must_status(cell_client_next(&c->client, &m, &msg), &msg, "message");
         if (m.kind == CELL_MESSAGE_NONE) {
             return;
@@ -134,7 +134,7 @@ static void take_messages(struct cell_once *c)
 
 static void reap(struct cell_once *c)
 {
-    siginfo_t info = {0};
+    siginfo_t info = {};
     if (c->running && waitid(P_PIDFD, (id_t)c->process.pidfd, &info, WEXITED | WNOHANG) == 0 &&
         info.si_pid != 0) {
         c->running = false;
@@ -215,7 +215,7 @@ void cell_once_read_log(const struct cell_once *c, struct buffer *text)
 {
     char path[sizeof c->folder + 16];
     struct errmsg msg = {""};
-    struct logring ring = {0};
+    struct logring ring = {};
     uint64_t offset = 0;
     uint64_t missed = 0;
     (void)snprintf(path, sizeof path, "%s/log", c->folder);
@@ -228,7 +228,7 @@ void cell_once_read_log(const struct cell_once *c, struct buffer *text)
 
 void cell_once_print_log(const struct cell_once *c, int fd)
 {
-    struct buffer text = {0};
+    struct buffer text = {};
     cell_once_read_log(c, &text);
     for (size_t at = 0; at < text.size;) {
         ssize_t n = write(fd, text.data + at, text.size - at);

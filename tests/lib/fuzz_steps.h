@@ -21,7 +21,7 @@ enum { FUZZ_STEPS_MAX = 300, FUZZ_DECODED_BYTES_MAX = 4 << 20 };
 static inline void step_message_put(struct buffer *out, uint8_t a, uint8_t b,
                                     const struct message *m)
 {
-    struct buffer encoded = {0};
+    struct buffer encoded = {};
     CHECK(status_is_ok(message_encode(m, &encoded)));
     STEPS(out, {0, a, b});
     CHECK(status_is_ok(buffer_put_u16(out, (uint16_t)encoded.size)));
@@ -41,7 +41,7 @@ static inline bool step_message_read(struct reader *in, struct arena *a, struct 
 /* Encoding reads every byte that the message borrows, so the sanitizer sees a stale pointer. */
 static inline void step_message_check(const struct message *m)
 {
-    struct buffer encoded = {0};
+    struct buffer encoded = {};
     CHECK(status_is_ok(message_encode(m, &encoded)));
     buffer_close(&encoded);
 }

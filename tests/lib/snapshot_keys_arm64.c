@@ -44,7 +44,7 @@ static size_t requests_count(int state_fd)
     off_t at = 0;
     for (int i = 0; i < SNAPSHOT_PROCESSES_MAX && pread(state_fd, &h, sizeof h, at) == sizeof h;
          i++) {
-        struct snapshot_vectors first = {0};
+        struct snapshot_vectors first = {};
         if (h.sections[SNAPSHOT_THREADS].count > 0) {
             (void)!pread(state_fd, &first, sizeof first, at + h.sections[SNAPSHOT_XSAVE].offset);
         }
@@ -56,7 +56,7 @@ static size_t requests_count(int state_fd)
 
 static bool request_answer(int listener)
 {
-    struct seccomp_notif request = {0};
+    struct seccomp_notif request = {};
     if (ioctl(listener, SECCOMP_IOCTL_NOTIF_RECV, &request) != 0) {
         return false;
     }

@@ -142,7 +142,7 @@ void world_checkpoint(pid_t process, struct world_image *image)
 void world_checkpoint_killed(pid_t process)
 {
     struct world_image image;
-    struct stat memory = {0};
+    struct stat memory = {};
     int state = 0;
     image_open(&image);
     pid_t pid = begin(process, &image, 2);
@@ -171,8 +171,8 @@ static size_t touched(const struct world_image *image, pid_t pid, bool learn)
 {
     struct stat st;
     struct errmsg msg;
-    struct buffer ranges = {0};
-    struct buffer learnt = {0};
+    struct buffer ranges = {};
+    struct buffer learnt = {};
     must(fstat(image->state_fd, &st) == 0, "state");
     void *at = mmap(NULL, (size_t)st.st_size, PROT_READ, MAP_PRIVATE, image->state_fd, 0);
     must(at != MAP_FAILED, "state");

@@ -82,7 +82,7 @@ static X509 *certificate_new(EVP_PKEY *key, const char *common_name, int64_t not
 
 void test_ca_open(struct test_ca *ca, const char *common_name)
 {
-    *ca = (struct test_ca){0};
+    *ca = (struct test_ca){};
     ca->key = EVP_EC_gen("P-256");
     must(ca->key != NULL, "key");
     ca->certificate = certificate_new(ca->key, common_name, -HOUR_S, 24 * HOUR_S);
@@ -102,7 +102,7 @@ void test_ca_close(struct test_ca *ca)
     EVP_PKEY_free(ca->key);
     free(ca->pem);
     free(ca->key_pem);
-    *ca = (struct test_ca){0};
+    *ca = (struct test_ca){};
 }
 
 static void names_add(X509 *certificate, const struct test_ca *ca,
@@ -148,7 +148,7 @@ void test_certificate_close(struct test_certificate *c)
 {
     free(c->pem);
     free(c->key_pem);
-    *c = (struct test_certificate){0};
+    *c = (struct test_certificate){};
 }
 
 struct tls_identity test_identity(const struct test_ca *ca, const struct test_certificate *c)

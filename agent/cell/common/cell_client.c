@@ -139,7 +139,7 @@ static struct status process_start(const char *program, const char *label, int l
 
 struct status cell_spec_memory(const struct cell_spec *spec, int *fd, struct errmsg *msg)
 {
-    struct buffer json = {0};
+    struct buffer json = {};
     struct status s = cell_spec_encode(spec, &json, msg);
     AUTO_CLOSE int made =
         status_is_ok(s) ? file_in_memory("skep-spec", bytes_of(json.data, json.size)) : -1;
@@ -219,7 +219,7 @@ struct status cell_start(const char *program, const struct cell_order *order, in
 static struct status blank_send(struct cell_client *client, const struct cell_spec *spec,
                                 struct errmsg *msg)
 {
-    struct buffer packet = {0};
+    struct buffer packet = {};
     const uint8_t kind = CELL_BLANK;
     struct status s = buffer_append(&packet, &kind, sizeof kind);
     if (status_is_ok(s)) {
@@ -357,7 +357,7 @@ void cell_client_close(struct cell_client *client)
     if (client->open) {
         (void)close(client->fd);
     }
-    *client = (struct cell_client){0};
+    *client = (struct cell_client){};
 }
 
 static struct status record_read(const char *folder, const char *file, char *text, size_t text_size,

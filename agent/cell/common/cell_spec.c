@@ -677,7 +677,7 @@ struct status cell_exit_decode(struct bytes json, struct cell_event *out, struct
     if (root == NULL) {
         return s;
     }
-    struct cell_event event = {0};
+    struct cell_event event = {};
     s = exit_decode(root, &event, msg);
     json_decref(root);
     if (status_is_ok(s)) {

@@ -147,7 +147,7 @@ struct status cell_usage_read(const struct cgroup_mounts *mounts, const char *pa
         return status_fail(msg, STATUS_UNSUPPORTED,
                            "cgroup controllers memory and pids are needed");
     }
-    struct cell_usage usage = {0};
+    struct cell_usage usage = {};
     TRY(number_read(memory, path, memory->v2 ? "memory.current" : "memory.usage_in_bytes",
                     &usage.memory_bytes, msg));
     struct status s =

@@ -351,7 +351,7 @@ static uint64_t keyed_read(const struct cgroup_place *p, const char *file, const
 
 void cgroup_count(const struct cgroup *g, struct cgroup_counters *out)
 {
-    *out = (struct cgroup_counters){0};
+    *out = (struct cgroup_counters){};
     const struct cgroup_place *memory = cgroup_place_of(g, CGROUP_MEMORY);
     const struct cgroup_place *pids = cgroup_place_of(g, CGROUP_PIDS);
     if (memory != NULL && memory->v2) {

@@ -93,7 +93,7 @@ static void mounts_add_line(struct cgroup_mounts *out, char *line)
 void cgroup_mounts_parse(const char *mountinfo, struct cgroup_mounts *out)
 {
     static_assert(CGROUP_MOUNT_BYTES_MAX * 4 == 1024, "the scan's width follows it");
-    *out = (struct cgroup_mounts){0};
+    *out = (struct cgroup_mounts){};
     while (*mountinfo != '\0') {
         char line[4096];
         size_t size = strcspn(mountinfo, "\n");

@@ -17,7 +17,7 @@ int fd_packet_send(int socket_fd, struct bytes data, const int *fds, size_t fds_
 {
     CHECK(fds_count <= FD_PACKET_FDS_MAX);
     struct iovec part = {.iov_base = (void *)(uintptr_t)data.data, .iov_len = data.size};
-    union control control = {.bytes = {0}};
+    union control control = {.bytes = {}};
     struct msghdr header = {
         .msg_iov = &part,
         .msg_iovlen = 1,

@@ -96,7 +96,7 @@ struct status instance_folder_put(const char *file, struct bytes data, struct er
     char temporary[64];
     (void)snprintf(temporary, sizeof temporary, "%s.new", file);
     (void)unlink(temporary);
-    AUTO_DRAFT struct file_draft d = {0};
+    AUTO_DRAFT struct file_draft d = {};
     const bool written = file_draft_open(&d, AT_FDCWD, file, temporary, 0600) &&
                          file_draft_commit(&d, data, FILE_UNSYNCED);
     return written ? status_ok() : file_error(msg, "write", file);
@@ -122,7 +122,7 @@ static struct status spec_read(int fd, struct cell_spec *spec, struct errmsg *ms
     if (fstat(fd, &st) == 0 && st.st_size < CELL_SPEC_BYTES_MAX) {
         room = (size_t)st.st_size + 1;
     }
-    struct buffer json = {0};
+    struct buffer json = {};
     struct status s = buffer_reserve(&json, room);
     const ssize_t n = status_is_ok(s) ? file_read_at(fd, json.data, room, 0) : 0;
     if (n < 0) {

@@ -14,7 +14,7 @@ enum { LOOK_MS = 500, SUSPEND_US_MAX = 5 * 1000 * 1000 };
 /* Leases are on the monotonic clock, which stops while the machine is suspended. Never 0. */
 static uint64_t suspended_us(void)
 {
-    struct timespec awake = {0}, all = {0};
+    struct timespec awake = {}, all = {};
     (void)clock_gettime(CLOCK_MONOTONIC, &awake);
     (void)clock_gettime(CLOCK_BOOTTIME, &all);
     const int64_t us = (all.tv_sec - awake.tv_sec) * 1000000 + (all.tv_nsec - awake.tv_nsec) / 1000;

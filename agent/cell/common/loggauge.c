@@ -82,7 +82,7 @@ struct status loggauge_open(struct loggauge *g, int pipe_fd, int memory_fd)
  * since the cell may have printed as much again. */
 struct loggauge_reading loggauge_look(struct loggauge *g, loggauge_measure measure)
 {
-    struct loggauge_reading r = {0};
+    struct loggauge_reading r = {};
     for (int i = 0; i < LOOKS_MAX && !r.certain; i++) {
         uint64_t word = atomic_load(g->word), waiting = 0;
         const struct status s = g->locked ? status_of(STATUS_TIMEOUT) : measure(g->fd, &waiting);
@@ -103,5 +103,5 @@ void loggauge_close(struct loggauge *g)
         (void)munmap((void *)g->word, sizeof *g->word);
         (void)close(g->fd);
     }
-    *g = (struct loggauge){0};
+    *g = (struct loggauge){};
 }

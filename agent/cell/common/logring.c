@@ -81,7 +81,7 @@ static void stream_xor(const uint8_t key[LOGRING_KEY_BYTES], uint64_t nonce, uin
     chacha_set_counter(&c, counter_bytes);
     size_t skip = offset % CHACHA_BLOCK_SIZE;
     if (skip > 0) { /* The cipher begins with whole blocks. */
-        uint8_t block[CHACHA_BLOCK_SIZE] = {0};
+        uint8_t block[CHACHA_BLOCK_SIZE] = {};
         size_t first = size < sizeof block - skip ? size : sizeof block - skip;
         memcpy(block + skip, from, first);
         chacha_crypt(&c, sizeof block, block, block);
@@ -299,7 +299,7 @@ static int by_offset(const void *a, const void *b)
 size_t logring_marks(const struct logring *r, uint64_t from, uint64_t until,
                      struct logring_mark *out, size_t max)
 {
-    struct logring_mark some[MARKS_READ], first = {0};
+    struct logring_mark some[MARKS_READ], first = {};
     size_t read, count = 0;
     for (uint64_t at = 0; (read = marks_read(r->times_fd, at, some)) > 0; at += read) {
         for (size_t i = 0; i < read; i++) {
@@ -337,7 +337,7 @@ struct status logring_create(struct logring *r, int folder_fd, const char *file,
         return status_fail(msg, STATUS_INVALID, "open %s: not a regular file", file);
     }
     struct logring made = {.fd = fd, .ring_bytes = bytes, .times_fd = -1};
-    struct lock lock = {.check = {0}};
+    struct lock lock = {.check = {}};
     if (seal != NULL) {
         made.state = LOGRING_UNLOCKED;
         memcpy(made.key, seal->key, sizeof made.key);
@@ -367,7 +367,7 @@ struct status logring_open(struct logring *r, const char *path, struct errmsg *m
         return status_fail(msg, status_from_errno(errno), "open %s: %s", path, strerror(errno));
     }
     struct header h;
-    struct lock lock = {.check = {0}};
+    struct lock lock = {.check = {}};
     if (!S_ISREG(st.st_mode) || !header_read(fd, &h)) {
         return status_fail(msg, STATUS_CORRUPT, "open %s: not a log ring", path);
     }

@@ -20,7 +20,7 @@ static bool time_clear(int folder_fd, const char *name)
 struct status secret_links_make(int folder_fd, const struct secret_set *set, int socket_fd,
                                 struct errmsg *msg)
 {
-    struct name names[MANIFEST_SECRETS_MAX] = {0};
+    struct name names[MANIFEST_SECRETS_MAX] = {};
     for (size_t i = 0; i < set->count; i++) {
         names[i] = set->entries[i].name;
         if (symlinkat(NOWHERE, folder_fd, names[i].text) != 0 ||
@@ -44,7 +44,7 @@ static bool is_used(int folder_fd, const char *name)
 
 bool secret_links_used(int socket_fd, struct name *name)
 {
-    struct name names[MANIFEST_SECRETS_MAX + 1] = {0}; /* An empty name follows the last. */
+    struct name names[MANIFEST_SECRETS_MAX + 1] = {}; /* An empty name follows the last. */
     struct fd_packet with = {.fds_count = 0};
     const ssize_t size = fd_packet_receive(socket_fd, names, MANIFEST_SECRETS_MAX * sizeof *names,
                                            MSG_PEEK | MSG_DONTWAIT, &with);

@@ -76,7 +76,7 @@ static struct status memory_write(const struct buffer *text, int *fd, struct err
 
 struct status secret_set_memory(const struct secret_set *s, int *fd, struct errmsg *msg)
 {
-    struct buffer text = {0};
+    struct buffer text = {};
     struct status status = encode(s, &text);
     status = status_is_ok(status) ? memory_write(&text, fd, msg) : status;
     secret_set_wipe(&text);
@@ -153,7 +153,7 @@ struct status secret_set_hide(const struct secret_set *s, struct logmask *m)
 
 struct status secret_mask_memory(const struct logmask *m, int *fd, struct errmsg *msg)
 {
-    struct buffer text = {0};
+    struct buffer text = {};
     struct status status = logmask_save(m, &text);
     status = status_is_ok(status) ? memory_write(&text, fd, msg) : status;
     secret_set_wipe(&text);
@@ -162,7 +162,7 @@ struct status secret_mask_memory(const struct logmask *m, int *fd, struct errmsg
 
 struct status secret_mask_read(int fd, struct logmask *m, struct errmsg *msg)
 {
-    struct buffer text = {0};
+    struct buffer text = {};
     struct status status = memory_read(fd, LOGMASK_SAVED_BYTES_MAX, &text, msg);
     status = status_is_ok(status) ? logmask_load(m, bytes_of(text.data, text.size)) : status;
     secret_set_wipe(&text);

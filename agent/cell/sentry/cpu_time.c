@@ -34,7 +34,7 @@ static void time_add(struct timeval *t, uint64_t us)
 
 static int usage_add(const struct guest *g, uint64_t to, const struct origin_times *before)
 {
-    struct timeval times[2] = {0}; /* the first fields of struct rusage */
+    struct timeval times[2] = {}; /* the first fields of struct rusage */
     int error = guest_read(g, to, times, sizeof times);
     time_add(&times[0], before->user_us);
     time_add(&times[1], before->system_us);
@@ -43,7 +43,7 @@ static int usage_add(const struct guest *g, uint64_t to, const struct origin_tim
 
 static int ticks_add(const struct guest *g, uint64_t to, const struct origin_times *before)
 {
-    clock_t ticks[2] = {0}; /* the first fields of struct tms */
+    clock_t ticks[2] = {}; /* the first fields of struct tms */
     int error = to == 0 ? -EFAULT : guest_read(g, to, ticks, sizeof ticks);
     ticks[0] += (clock_t)(before->user_us / TICK_US);
     ticks[1] += (clock_t)(before->system_us / TICK_US);

@@ -138,7 +138,7 @@ static uint64_t used_ticks(const struct made *m)
  * (clock.h), and the times of its processes count from the same moment. */
 static struct timespec uptime_of(const struct made *cell)
 {
-    struct timespec now = {0};
+    struct timespec now = {};
     (void)clock_gettime(CLOCK_BOOTTIME, &now);
     int fd = cell->restored ? open("/proc/1/timens_offsets", O_RDONLY | O_CLOEXEC) : -1;
     if (fd >= 0) {
@@ -267,7 +267,7 @@ static void make_stat(struct text *t, struct made *cell)
     const struct timespec up = uptime_of(cell);
     const uint64_t ticks = (uint64_t)(up.tv_sec * TICKS_PER_S + up.tv_nsec / 1000 / US_PER_TICK);
     const uint64_t used = used_ticks(cell);
-    struct timespec now = {0};
+    struct timespec now = {};
     (void)clock_gettime(CLOCK_REALTIME, &now);
     put_times(t, "cpu ", used, ticks * cpus);
     for (uint32_t cpu = 0; cpu < cpus; cpu++) {

@@ -55,7 +55,7 @@ static size_t operands_size(uint8_t modrm)
  * another register than that of the number, or none. 0: something else. */
 static size_t argument_size(const uint8_t *at, const uint8_t *end)
 {
-    uint8_t code[8] = {0};
+    uint8_t code[8] = {};
     memcpy(code, at, (size_t)(end - at) < sizeof code ? (size_t)(end - at) : sizeof code);
     size_t rex = (code[0] & 0xf0) == 0x40 ? 1 : 0;
     bool high_register = rex != 0 && (code[0] & 4) != 0; /* r8 and above, by the two fields */

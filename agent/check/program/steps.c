@@ -123,7 +123,7 @@ static struct status step_uuid(struct steps *s, struct errmsg *msg)
                            s->count, count);
     }
     for (int i = 0; i < s->count; i++) {
-        struct cuda_uuid uuid = {{0}};
+        struct cuda_uuid uuid = {};
         char text[40];
         CALL(uuid, &uuid, s->devices[i]);
         for (size_t k = 0, used = 0; k < sizeof uuid.bytes; k++) {
@@ -265,7 +265,7 @@ static struct status second_start(struct steps *s, struct errmsg *msg)
 static struct status step_ipc(struct steps *s, struct errmsg *msg)
 {
     uint64_t memory = 0;
-    struct driver_ipc_handle handle = {{0}};
+    struct driver_ipc_handle handle = {};
     struct errmsg answer;
     if (s->exclusive) {
         return pass(s, "no second process in exclusive compute mode");

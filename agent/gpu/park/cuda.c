@@ -142,7 +142,7 @@ static struct status lock(const struct job *j, int pid, struct errmsg *msg)
 
 static struct status checkpoint(const struct job *j, int pid, struct errmsg *msg)
 {
-    struct cuda_checkpoint_args args = {{0}};
+    struct cuda_checkpoint_args args = {};
     return answer(j->cuda, j->cuda->checkpoint(pid, &args), "cuCheckpointProcessCheckpoint", msg);
 }
 
@@ -157,7 +157,7 @@ static struct status restore(const struct job *j, int pid, struct errmsg *msg)
 
 static struct status unlock(const struct job *j, int pid, struct errmsg *msg)
 {
-    struct cuda_unlock_args args = {{0}};
+    struct cuda_unlock_args args = {};
     return answer(j->cuda, j->cuda->unlock(pid, &args), "cuCheckpointProcessUnlock", msg);
 }
 
@@ -251,7 +251,7 @@ static int digit_of(char c)
 
 struct status cuda_uuid_parse(const char *text, struct cuda_uuid *out, struct errmsg *msg)
 {
-    struct cuda_uuid uuid = {{0}};
+    struct cuda_uuid uuid = {};
     size_t digits = 0;
     const char *at = strchr(text, '-'); /* Behind the kind: GPU or MIG. */
     for (; at != NULL && *at != '\0'; at++) {

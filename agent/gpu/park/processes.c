@@ -23,7 +23,7 @@ static void thread_files_find(int pid, const char *name, glob_t *out)
 {
     char pattern[PATH_BYTES];
     (void)snprintf(pattern, sizeof pattern, "/proc/%d/task/*/%s", pid, name);
-    *out = (glob_t){0};
+    *out = (glob_t){};
     (void)glob(pattern, GLOB_NOSORT, NULL, out);
 }
 

@@ -95,7 +95,7 @@ void call_begin(struct skep_call *call, const struct runner_frame *invoke, const
     s->final = false;
     s->takes_items = (invoke->flags & RUNNER_FLAG_ITEMS) != 0;
     s->overflowed_bytes = 0;
-    s->flow = (struct item_flow){0};
+    s->flow = (struct item_flow){};
     atomic_store(&s->canceled, false);
     uint64_t now_ms = clock_ms();
     bool limited = left_ms > 0 && left_ms < UINT64_MAX - now_ms;

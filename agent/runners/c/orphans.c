@@ -19,7 +19,7 @@ static bool has(const pid_t *pids, size_t count, pid_t pid)
 /* Looks for one child, or any: false when there is none. *ended: it has ended. */
 static bool look(const struct orphans *o, idtype_t which, pid_t pid, bool *ended)
 {
-    siginfo_t info = {0};
+    siginfo_t info = {};
     int flags = WEXITED | WNOHANG | WNOWAIT | (o->threads ? __WNOTHREAD : 0);
     bool there = waitid(which, (id_t)pid, &info, flags) == 0;
     *ended = there && info.si_pid != 0;

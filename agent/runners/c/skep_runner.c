@@ -82,7 +82,7 @@ static void on_restored(struct loop *l, const struct runner_frame *frame)
         (void)seed48(seeds);
         variables_rename(frame->data);
         const struct skep_runner *r = l->runner;
-        struct errmsg msg = {0};
+        struct errmsg msg = {};
         if (!status_is_ok(variables_load(&msg))) {
             channel_log("skep-runner: %s", msg.text);
             answer.status = STATUS_FAILED;
@@ -247,7 +247,7 @@ int skep_run(const struct skep_runner *runner)
     }
     struct loop l = {.runner = runner, .concurrency = concurrency_of(runner)};
     l.threads = l.concurrency > 1 && (runner->flags & SKEP_RUNNER_INLINE) == 0;
-    struct errmsg msg = {0};
+    struct errmsg msg = {};
     struct status s = variables_load_at_start(&msg);
     s = status_is_ok(s) ? channel_open(&l.channel, RUNNER_FD, &msg) : s;
     if (!status_is_ok(s)) {

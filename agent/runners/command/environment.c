@@ -26,7 +26,7 @@ void environment_init(struct environment *e, char **inherited)
     while (inherited[count] != NULL) {
         count++;
     }
-    *e = (struct environment){0};
+    *e = (struct environment){};
     /* The last two are the scheduled time and NULL. */
     e->all = mem_must(mem_zalloc(count + ENVIRONMENT_OURS + ENVIRONMENT_TRACE + 2, sizeof *e->all));
     for (size_t i = 0; i < count; i++) {

@@ -89,7 +89,7 @@ struct status job_start(struct job *j, const struct runner_frame *invoke, char *
 {
     CHECK(j->pid == 0);
     const bool in_parts = (invoke->flags & RUNNER_FLAG_INPUT_IN_PARTS) != 0;
-    struct buffer input = {0};
+    struct buffer input = {};
     struct status s = buffer_append(&input, invoke->data.data, in_parts ? 0 : invoke->data.size);
     if (!status_is_ok(s)) {
         return status_fail(msg, STATUS_LIMIT, "no memory for the input");
@@ -408,5 +408,5 @@ void job_close(struct job *j)
     buffer_close(&j->input);
     buffer_close(&j->output);
     part_transfer_close(&j->parts);
-    *j = (struct job){0};
+    *j = (struct job){};
 }

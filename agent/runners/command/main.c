@@ -152,7 +152,7 @@ static void on_invoke(struct runner *r, const struct runner_frame *frame)
         answer(r, frame->id, STATUS_LIMIT, "more concurrent invocations than the runner offered");
         return;
     }
-    struct errmsg msg = {0};
+    struct errmsg msg = {};
     struct status s = job_start(j, frame, r->argv, environment_get(&r->environment, frame), &msg);
     if (!status_is_ok(s)) {
         channel_log("skep-runner: %s", msg.text);
@@ -285,7 +285,7 @@ static struct job *job_led_by(struct runner *r, pid_t pid)
 static void reap(struct runner *r)
 {
     for (;;) {
-        siginfo_t info = {0};
+        siginfo_t info = {};
         if (waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT) != 0 || info.si_pid == 0) {
             return;
         }
@@ -490,7 +490,7 @@ int main(int argc, char **argv)
     }
     descriptors_open();
     struct runner r = {.argv = argv + 2};
-    struct errmsg msg = {0};
+    struct errmsg msg = {};
     if (!status_is_ok(variables_load(&msg)) ||
         !status_is_ok(channel_open(&r.channel, RUNNER_FD, &msg))) {
         channel_log("skep-runner: %s", msg.text);

@@ -103,7 +103,7 @@ struct status command_setup(const struct exec_message *m, struct errmsg *msg)
 {
     const bool is_step = getenv(STEP_VARIABLE) != NULL;
     const bool has_user = is_step || (m->user != NULL && m->user[0] != '\0');
-    struct account account = {0};
+    struct account account = {};
     TRY(has_user ? account_prepare(m, is_step, &account, msg) : status_ok());
     environment_set(m);
     TRY(is_step ? variables_load(msg) : status_ok());

@@ -236,8 +236,8 @@ static struct status children_copy(struct copier *c, const struct names *childre
  * recursion. */
 static struct status contents_copy(struct copier *c, const char *source, const char *name)
 {
-    struct arena arena = {0};
-    struct names children = {0};
+    struct arena arena = {};
+    struct names children = {};
     struct status s = names_read(c, source, &arena, &children);
     if (status_is_ok(s)) {
         s = children_copy(c, &children, source, name);

@@ -72,7 +72,7 @@ bool deployer_start(struct deployer *d, const struct exec_message *m, struct lau
         return refuse(out, errno, "cannot open a channel for skep");
     }
     AUTO_CLOSE int own = ends[0], theirs = ends[1];
-    struct arena a = {0};
+    struct arena a = {};
     struct exec_message forced;
     if (!command_make(&m->arg, &a, &forced) ||
         !status_is_ok(channel_open(&d->channel, own, NULL))) {

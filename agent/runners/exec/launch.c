@@ -99,7 +99,7 @@ static bool pipes_open(struct launch *l, int child[LAUNCH_FDS])
 /* Closes the runner's descriptors as an exec would. Older versions of gVisor lack close_range. */
 static _Noreturn void child_copy(const struct exec_message *m)
 {
-    struct errmsg msg = {0};
+    struct errmsg msg = {};
     closefrom(LAUNCH_FDS);
     (void)umask(022);
     const int root = open("/", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -134,7 +134,7 @@ static void child_exec(const struct exec_message *m, const int fds[LAUNCH_FDS], 
     if (copier_serves(m)) {
         child_copy(m);
     }
-    struct errmsg msg = {0};
+    struct errmsg msg = {};
     if (!status_is_ok(command_setup(m, &msg))) {
         l->error = errno;
         (void)snprintf(l->why, sizeof l->why, "%s", msg.text);
@@ -156,7 +156,7 @@ static bool child_start(const struct exec_message *m, const int child[LAUNCH_FDS
         return fail(l, "cannot open", "a pipe");
     }
     AUTO_CLOSE int report = ends[0];
-    struct launch failure = {0};
+    struct launch failure = {};
     l->pid = memory_kills_fork(kills);
     if (l->pid == 0) {
         if (channel >= 0) {

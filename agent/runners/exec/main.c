@@ -102,14 +102,14 @@ static void respond(struct runner *r, uint64_t id, struct status made, struct bu
 /* Clients turn such a response into their language's error for that errno. */
 static void respond_error(struct runner *r, uint64_t id, int error, const char *text)
 {
-    struct buffer response = {0};
+    struct buffer response = {};
     const struct exec_message m = {.error = text, .error_name = strerrorname_np(error)};
     respond(r, id, exec_message_encode(&m, &response), &response);
 }
 
 static void call_finish(struct runner *r, struct call *k)
 {
-    struct buffer response = {0};
+    struct buffer response = {};
     respond(r, k->id, process_respond(k->process, &k->request, &response), &response);
     k->process = NULL;
 }
@@ -256,7 +256,7 @@ static void reap(struct runner *r)
 
 static void transfer_request(struct runner *r, uint64_t id, const struct exec_message *m)
 {
-    struct buffer response = {0};
+    struct buffer response = {};
     const bool reads = strcmp(m->op, "read") == 0;
     const int error = reads ? transfer_read(m, &response) : transfer_write(m, &response);
     if (error == 0) {
@@ -272,9 +272,9 @@ static void transfer_request(struct runner *r, uint64_t id, const struct exec_me
 
 static void on_invoke(struct runner *r, const struct runner_frame *frame)
 {
-    struct arena arena = {0};
+    struct arena arena = {};
     struct exec_message m;
-    struct errmsg msg = {0};
+    struct errmsg msg = {};
     const struct status s = exec_message_decode(frame->data, &arena, &m, &msg);
     if (!status_is_ok(s)) {
         refuse(r, frame->id, s.code, msg.text);
@@ -338,7 +338,7 @@ static uint64_t earlier(uint64_t a_ms, uint64_t b_ms)
  * reading. */
 static void entry_report(struct runner *r, struct process *p)
 {
-    struct buffer last = {0};
+    struct buffer last = {};
     p->is_entry = false;
     if (status_is_ok(process_respond_last(p, RUNNER_FRAME_BYTES_MAX, &last))) {
         frame_send(r, &(struct runner_frame){.type = RUNNER_EXITED,
@@ -435,7 +435,7 @@ int main(int argc, char **argv)
 {
     (void)image_workdir_enter();
     static struct runner r;
-    struct errmsg msg = {0};
+    struct errmsg msg = {};
     sigset_t waiting;
     if (argc > 1 && strcmp(argv[1], WORKSTATION_OPTION) == 0 && !memory_kills_open(&r.kills)) {
         channel_log("skep-runner: cannot reach the supervisor: %s", strerror(errno));

@@ -28,7 +28,7 @@ int transfer_read(const struct exec_message *m, struct buffer *out)
     if (error != 0) {
         return error;
     }
-    struct buffer data = {0};
+    struct buffer data = {};
     if ((m->offset > 0 && lseek(fd, (off_t)m->offset, SEEK_SET) < 0) ||
         !file_read_all(fd, EXEC_DATA_BYTES_MAX, &data)) {
         error = errno;

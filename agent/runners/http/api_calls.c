@@ -86,7 +86,7 @@ static void step_move(struct api_step *s, enum step_state state, uint64_t after_
 static void step_send(struct api_step *s)
 {
     struct api_calls *all = s->exchange->all;
-    struct buffer data = {0};
+    struct buffer data = {};
     struct runner_frame frame;
     do {
         s->ask->id = ++all->id_last;
@@ -286,7 +286,7 @@ void api_calls_close(struct api_calls *all)
 static void on_stream_tell(void *data, struct runner_ask *ask)
 {
     const struct api_exchange *x = data;
-    struct buffer encoded = {0};
+    struct buffer encoded = {};
     struct runner_frame frame;
     ask->id = x->steps->ask->id;
     if (x->steps->state == STEP_SENT && status_is_ok(runner_ask_encode(ask, &encoded, &frame))) {

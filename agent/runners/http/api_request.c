@@ -238,7 +238,7 @@ static struct status payload_read(const json_t *string, bool is_base64, struct a
 static struct status item_read(json_t *item, struct arena *arena, struct runner_ask *ask,
                                struct errmsg *msg)
 {
-    struct options options = {0};
+    struct options options = {};
     const char *name;
     json_t *value;
     if (!json_is_object(item)) {
@@ -271,7 +271,7 @@ static struct status batch_read(json_t *body, struct arena *arena, struct api_re
         return status_fail(msg, STATUS_INVALID, "%s: a list of at most %d is expected", list_name,
                            API_BATCH_ITEMS_MAX);
     }
-    struct options options = {0};
+    struct options options = {};
     json_t *value;
     json_object_foreach(body, name, value) {
         if (value != list) {
@@ -401,7 +401,7 @@ static struct bytes header_bytes(const struct http_request *r, const char *name)
 static struct status options_read(const struct http_request *r, char *query, enum api_route route,
                                   struct runner_ask *ask, struct errmsg *msg)
 {
-    struct options options = {0};
+    struct options options = {};
     const char *key = http_header_find(r, "idempotency-key");
     TRY(query_read(query, route_rows[route].allowed, &options, msg));
     if (key != NULL) {
@@ -458,7 +458,7 @@ static struct status head_write(const struct http_request *r, struct buffer *out
 static struct status url_decode(const struct http_request *r, struct arena *arena,
                                 struct api_request *out, struct errmsg *msg)
 {
-    struct buffer head = {0};
+    struct buffer head = {};
     struct runner_ask *ask = arena_alloc(arena, sizeof *ask);
     struct trace_context *trace = arena_alloc(arena, sizeof *trace);
     uint8_t *request =

@@ -48,7 +48,7 @@ static json_t *message_json(struct bytes message)
 
 static json_t *base64_json(struct bytes data)
 {
-    struct buffer encoded = {0};
+    struct buffer encoded = {};
     json_t *text = status_is_ok(base64_encode(data, &encoded))
                        ? json_stringn_nocheck((const char *)encoded.data, encoded.size)
                        : NULL;
@@ -127,7 +127,7 @@ json_t *api_response_item(const struct runner_ask *ask, const struct runner_answ
 static void json_respond(struct http_request *r, unsigned status, json_t *body)
 {
     static const char lost[] = "{\"code\":\"UNKNOWN\",\"detail\":\"the runner is out of memory\"}";
-    struct buffer text = {0};
+    struct buffer text = {};
     struct http_answer answer = {
         .status = 504, .type = PROBLEM_TYPE, .body = bytes_of(lost, sizeof lost - 1)};
     if (status_is_ok(buffer_append_json(&text, body, JSON_COMPACT))) {

@@ -113,7 +113,7 @@ static void body_write(struct api_stream *s, const struct buffer *body)
 /* Frames tell of a failure in their last frame. Any other response breaks off. */
 static void response_end(struct api_stream *s, const struct runner_answer *a)
 {
-    struct buffer json = {0}, end = {0};
+    struct buffer json = {}, end = {};
     const bool ok = a->code == STATUS_OK;
     const bool told =
         status_is_ok(api_response_verdict(a, &json)) &&
@@ -216,7 +216,7 @@ static struct status http_relay(struct api_stream *s, const struct runner_answer
 
 static bool output_relay(struct api_stream *s, const struct runner_answer *a)
 {
-    struct buffer body = {0};
+    struct buffer body = {};
     struct errmsg msg = {.text = ""};
     const struct status status = s->writer.format == ITEM_FORMAT_NONE
                                      ? http_relay(s, a, &body, &msg)

@@ -61,7 +61,7 @@ static const char *reference_find(const char *text, size_t *length)
 /* The new text lasts as long as the process. */
 static void text_expand(char **text)
 {
-    struct buffer out = {0};
+    struct buffer out = {};
     struct status s = status_ok();
     if (strchr(*text, '$') == NULL || strstr(*text, PREFIX) == NULL) {
         return;

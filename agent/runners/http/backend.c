@@ -72,7 +72,7 @@ static int spawn(pid_t *pid, char **argv, const posix_spawn_file_actions_t *acti
 static struct status spawn_expanded(pid_t *pid, char **argv,
                                     const posix_spawn_file_actions_t *actions, struct errmsg *msg)
 {
-    struct buffer text = {0};
+    struct buffer text = {};
     size_t count = 0;
     while (argv[count] != NULL && status_is_ok(word_expand(argv[count], &text))) {
         count++;

@@ -200,7 +200,7 @@ static void on_ask(void *data, const struct runner_frame *frame)
 static void api_open(struct runner *r, char **argv)
 {
     const char *path = getenv(RUNNER_API_VARIABLE), *before = getenv("PYTHONPATH");
-    struct buffer python = {0};
+    struct buffer python = {};
     api_socket_init(&r->api, r->relays.epoll_fd);
     r->api.calls.data = r;
     r->api.calls.send = on_ask;
@@ -300,7 +300,7 @@ static bool server_wait(struct runner *r)
 static bool hook_run(struct runner *r, struct hook *h, uint32_t event, char why[HOOK_TEXT_BYTES])
 {
     const struct readiness_events *events = &r->readiness.events;
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     if (!hook_exists(h)) {
         return true;
     }
@@ -519,7 +519,7 @@ static bool server_wakes(struct runner *r)
  * web.ready, as the last NOT_READY has described. IO. */
 static struct status server_resume(struct runner *r, char why[HOOK_TEXT_BYTES])
 {
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     r->api.calls.for_snapshot = false;
     r->readiness.events =
         (struct readiness_events){r, on_not_ready, probes_are_over, on_probe_wait};
@@ -670,7 +670,7 @@ static struct status events_open(int epoll_fd, struct errmsg *msg)
 int main(int argc, char **argv)
 {
     static struct runner r;
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     if (argc < 3) {
         channel_log("usage: skep-server-runner DIRECTORY PROGRAM...");
         return EXIT_USAGE;

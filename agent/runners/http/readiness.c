@@ -208,7 +208,7 @@ static bool responds(struct readiness *r, int fd)
         return false;
     }
     struct http_response p;
-    struct buffer body = {0};
+    struct buffer body = {};
     struct errmsg msg = {.text = ""};
     bool ready = false;
     http_response_init(&p, false);

@@ -337,7 +337,7 @@ static void begin(struct relays *all, const struct runner_frame *invoke)
     r->may_overflow = !r->takes_items && (invoke->flags & RUNNER_FLAG_EXPLICIT) != 0;
     r->backlog = r->output_bytes = 0;
     r->answered = r->input_ended = false;
-    r->sent = r->received = (struct item_flow){0};
+    r->sent = r->received = (struct item_flow){};
     r->written = 0;
     r->refusals = 0;
     if (all->by_port && r->port != visit_port_of(invoke->data)) {

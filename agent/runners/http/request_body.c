@@ -18,7 +18,7 @@ void request_body_init(struct request_body *b, const struct runner_frame *invoke
 void request_body_close(struct request_body *b)
 {
     buffer_close(&b->pending);
-    *b = (struct request_body){0};
+    *b = (struct request_body){};
 }
 
 struct status request_body_add(struct request_body *b, const struct runner_frame *item)

@@ -61,7 +61,7 @@ static struct status read_one(const struct tree_process *holder, uint32_t fd, st
                               struct errmsg *msg)
 {
     char name[32];
-    struct buffer text = {0};
+    struct buffer text = {};
     *d = (struct descriptor){.fd = fd, .there = fd, .holder = holder};
     (void)snprintf(d->entry, sizeof d->entry, "fd/%u", fd);
     TRY(proc_link(holder->pid, d->entry, d->link, sizeof d->link, msg));

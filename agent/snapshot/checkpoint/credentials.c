@@ -54,7 +54,7 @@ static uint64_t set_of(const char *status, const char *key)
 
 const char *credentials_changed(const char *status, const char *identity, struct host_ids ids)
 {
-    const struct host_ids host = {0};
+    const struct host_ids host = {};
     uint64_t user = 0, group = 0;
     if (!number_next(&identity, &user) ||
         !ids_are(proc_find(status, "Uid"), host_ids_user(ids, (uint32_t)user))) {
@@ -94,7 +94,7 @@ static struct status threads_check(const struct tree_process *p, const char *ide
 struct status credentials_check(const struct tree *t, const char *identity, struct host_ids ids,
                                 struct errmsg *msg)
 {
-    struct buffer text = {0};
+    struct buffer text = {};
     struct status s = status_ok();
     for (const struct tree_process *p = t->items; p < t->items + t->count && status_is_ok(s); p++) {
         s = tree_blame(p, threads_check(p, identity, ids, &text, msg), msg);

@@ -190,7 +190,7 @@ static struct status event_is_semaphore(const struct descriptor *d, uint64_t cou
 static struct status event_write(struct descriptor *d, struct errmsg *msg)
 {
     char name[32];
-    struct buffer text = {0};
+    struct buffer text = {};
     (void)snprintf(name, sizeof name, "fdinfo/%u", d->there);
     struct status s = proc_read(d->holder->pid, name, &text, msg);
     if (status_is_ok(s)) {
@@ -256,12 +256,12 @@ static uint32_t count_before(const char *text, const char *line, uint32_t fd)
 static struct status epoll_write(struct descriptors *all, struct descriptor *d, struct errmsg *msg)
 {
     char name[32];
-    struct buffer text = {0};
+    struct buffer text = {};
     (void)snprintf(name, sizeof name, "fdinfo/%u", d->there);
     struct status s = proc_read(d->holder->pid, name, &text, msg);
     const char *line = status_is_ok(s) ? strstr((const char *)text.data, "tfd:") : NULL;
     for (; line != NULL && status_is_ok(s); line = strstr(line + 1, "tfd:")) {
-        struct snapshot_watch w = {0};
+        struct snapshot_watch w = {};
         unsigned long long data = 0;
         if (sscanf(line, "tfd: %u events: %x data: %llx", &w.fd, &w.events, &data) != 3) {
             s = status_fail(msg, STATUS_IO, "fdinfo of descriptor %u", d->there);

@@ -189,7 +189,7 @@ static struct status look_up(struct descriptors *all, uint64_t inode, struct uni
     struct unix_diag_msg *body = NLMSG_DATA(&answer.head);
     const struct rtattr *a = (const void *)(body + 1);
     size_t left = answer.head.nlmsg_len - NLMSG_LENGTH(sizeof *body);
-    *facts = (struct unix_facts){0};
+    *facts = (struct unix_facts){};
     for (; RTA_OK(a, left); a = RTA_NEXT(a, left)) {
         if (a->rta_type == UNIX_DIAG_PEER) {
             uint32_t value = 0;
@@ -245,7 +245,7 @@ static struct status socket_content(struct descriptors *all, struct descriptor *
     int before = -1;
     int told = 0;
     socklen_t size = sizeof before;
-    struct buffer out = {0};
+    struct buffer out = {};
     AUTO_CLOSE int fd = descriptor_borrow(d);
     /* Each look then goes on behind the last one, and says who sent what it found (socket(7),
      * unix(7)). */
@@ -281,7 +281,7 @@ struct status socket_options_write(struct descriptor *d, int fd, int fresh, stru
     for (int i = 0; i < 2; i++) {
         int usual = 0;
         int bytes = 0;
-        struct timeval time = {0};
+        struct timeval time = {};
         socklen_t size = sizeof bytes;
         socklen_t time_size = sizeof time;
         if (getsockopt(fresh, SOL_SOCKET, sizes[i].option, &usual, &size) != 0 ||
@@ -329,7 +329,7 @@ static struct status listener_path_write(struct descriptors *all, struct descrip
 static struct status listener_write(struct descriptors *all, struct descriptor *d, int fd, int type,
                                     struct errmsg *msg)
 {
-    struct sockaddr_un name = {0};
+    struct sockaddr_un name = {};
     socklen_t size = sizeof name;
     struct unix_facts facts;
     struct pollfd waiting = {.fd = fd, .events = POLLIN};

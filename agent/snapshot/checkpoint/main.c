@@ -22,7 +22,7 @@ enum { EXIT_WRITTEN = 0, EXIT_REFUSED = 1, EXIT_USAGE = 2, EXIT_FAILED = 3 };
 
 static struct status write_state(const struct tree *t, int fd, struct errmsg *msg)
 {
-    struct buffer state = {0};
+    struct buffer state = {};
     struct status s = status_ok();
     for (size_t i = 0; i < t->count && status_is_ok(s); i++) {
         s = snapshot_draft_encode(&t->items[i].draft, &state, msg);
@@ -61,7 +61,7 @@ static struct status write_all(struct tree *t, struct descriptors *d, struct mem
     const size_t prefix = strlen(SNAPSHOT_WRITABLE_PREFIX);
     const bool writable =
         volumes != NULL && strncmp(*volumes, SNAPSHOT_WRITABLE_PREFIX, prefix) == 0;
-    struct host_ids ids = {0};
+    struct host_ids ids = {};
     TRY(writable ? root_files_ids(t->items[0].pid, &ids, msg) : status_ok());
     TRY(writable ? credentials_check(t, *volumes + prefix, ids, msg) : status_ok());
     TRY(system_v_refuse(t->items[0].pid, msg));
@@ -94,7 +94,7 @@ static struct status checkpoint(pid_t pid, int state_fd, int memory_fd, uint64_t
 {
     TRY(maps_refuse_address_space(getauxval(AT_RANDOM), msg));
     struct tree tree;
-    struct memory memory = {0};
+    struct memory memory = {};
     struct descriptors descriptors = {.diag_fd = -1};
     struct status s = tree_open(&tree, pid, msg);
     if (status_is_ok(s)) {

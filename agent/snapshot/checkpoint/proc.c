@@ -92,7 +92,7 @@ uint32_t proc_inner(const char *status, const char *key)
 struct status proc_inner_tid(pid_t pid, pid_t tid, uint32_t *inner, struct errmsg *msg)
 {
     char name[64];
-    struct buffer text = {0};
+    struct buffer text = {};
     (void)snprintf(name, sizeof name, "task/%d/status", (int)tid);
     struct status s = proc_read(pid, name, &text, msg);
     uint32_t found = status_is_ok(s) ? proc_inner((const char *)text.data, "NSpid") : 0;

@@ -44,7 +44,7 @@ static void maps_mark(const struct descriptors *all, struct tree_process *p)
 /* The parent of process 1 is the supervisor. */
 static struct status upper_open(pid_t pid, int *fd, struct errmsg *msg)
 {
-    struct buffer text = {0};
+    struct buffer text = {};
     char entry[DESCRIPTOR_ENTRY_BYTES];
     struct status s = proc_read(pid, "status", &text, msg);
     const char *parent = status_is_ok(s) ? proc_find((const char *)text.data, "PPid") : NULL;
@@ -59,8 +59,8 @@ static struct status upper_open(pid_t pid, int *fd, struct errmsg *msg)
 
 struct status root_files_ids(pid_t pid, struct host_ids *out, struct errmsg *msg)
 {
-    struct buffer text = {0};
-    struct host_ids ids = {0};
+    struct buffer text = {};
+    struct host_ids ids = {};
     AUTO_CLOSE int upper = -1;
     struct status s = proc_read(pid, "uid_map", &text, msg);
     if (status_is_ok(s) && sscanf((const char *)text.data, " 0 %u", &ids.first) != 1) {

@@ -22,8 +22,8 @@ static enum finding objects_find(pid_t pid, int ipc)
         (setns(users, CLONE_NEWUSER) != 0 || setns(ipc, CLONE_NEWIPC) != 0)) {
         return FOUND_ERROR;
     }
-    struct shm_info memory = {0};
-    struct seminfo semaphores = {0};
+    struct shm_info memory = {};
+    struct seminfo semaphores = {};
     (void)shmctl(0, SHM_INFO, (void *)&memory); /* These fail on a kernel without such objects. */
     (void)semctl(0, 0, SEM_INFO, &semaphores);
     if (memory.used_ids > 0) {

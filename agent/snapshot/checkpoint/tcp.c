@@ -67,7 +67,7 @@ static void options_read(int fd, int fresh, bool listens, struct snapshot_tcp_so
             continue;
         }
         struct snapshot_tcp_option o = {.level = options[i].level, .name = options[i].name};
-        int32_t usual[2] = {0};
+        int32_t usual[2] = {};
         socklen_t size = sizeof o.value;
         if (getsockopt(fd, o.level, o.name, o.value, &size) == 0 &&
             getsockopt(fresh, o.level, o.name, usual, &size) == 0 &&
@@ -98,7 +98,7 @@ struct status tcp_socket_read(const struct descriptors *all, struct descriptor *
 static struct status listener_write(struct descriptors *all, struct descriptor *d, int fd,
                                     const struct tcp_info *info, struct errmsg *msg)
 {
-    union tcp_address name = {0};
+    union tcp_address name = {};
     socklen_t size = sizeof name;
     if (getsockname(fd, &name.any, &size) != 0 || !tcp_address_is_local(&name)) {
         return descriptor_refuse(d, "a TCP listener on neither the loopback nor all addresses",
@@ -140,7 +140,7 @@ static void host_format(const union tcp_address *a, char out[INET6_ADDRSTRLEN])
 /* Finds the peer of a connection that leaves the cell. */
 static bool peer_find(int fd, union tcp_address *peer, char text[PEER_BYTES])
 {
-    union tcp_address own = {0};
+    union tcp_address own = {};
     socklen_t size = sizeof own;
     char host[INET6_ADDRSTRLEN], own_host[INET6_ADDRSTRLEN];
     /* Unlike getpeername, this option also answers during a connect and after a reset. */
@@ -169,7 +169,7 @@ static bool has_ended(int fd, const struct tcp_info *info, int unread_max)
 static bool has_received(int fd)
 {
     enum { RECEIVED_AT = 128 / sizeof(uint64_t) };
-    uint64_t info[RECEIVED_AT + 1] = {0};
+    uint64_t info[RECEIVED_AT + 1] = {};
     socklen_t size = sizeof info;
     return getsockopt(fd, IPPROTO_TCP, TCP_INFO, info, &size) == 0 && info[RECEIVED_AT] > 0;
 }
@@ -248,7 +248,7 @@ static struct status inner_write(struct descriptors *all, struct descriptor *d, 
 static struct status idle_write(struct descriptors *all, struct descriptor *d, int fd,
                                 const struct tcp_info *info, struct errmsg *msg)
 {
-    union tcp_address peer = {0};
+    union tcp_address peer = {};
     char name[PEER_BYTES];
     if (!peer_find(fd, &peer, name)) {
         return inner_write(all, d, fd, info, &peer, msg);

@@ -41,7 +41,7 @@ static struct tree_process *find(const struct tree *t, pid_t pid)
 /* 'Z' has ended, '\0': there is none any more. */
 static char state_of(pid_t pid, uint64_t *threads)
 {
-    struct buffer text = {0};
+    struct buffer text = {};
     struct errmsg ignored;
     char state = '\0';
     if (status_is_ok(proc_read(pid, "stat", &text, &ignored))) {
@@ -99,7 +99,7 @@ static struct status add(struct tree *t, pid_t pid, struct errmsg *msg)
 
 static struct status add_children(struct tree *t, size_t parent, bool *more, struct errmsg *msg)
 {
-    struct buffer text = {0};
+    struct buffer text = {};
     struct status s = status_ok();
     for (size_t i = 0; i < t->items[parent].frozen.count && status_is_ok(s); i++) {
         const struct frozen *f = &t->items[parent].frozen;
@@ -147,7 +147,7 @@ static struct status freeze_all(struct tree *t, pid_t pid, struct errmsg *msg)
 static struct status read_family(struct tree *t, struct tree_process *p, struct errmsg *msg)
 {
     struct snapshot_header *h = &p->draft.header;
-    struct buffer text = {0};
+    struct buffer text = {};
     struct status s = proc_read(p->pid, "status", &text, msg);
     if (status_is_ok(s)) {
         const char *status = (const char *)text.data;
@@ -239,7 +239,7 @@ static struct status refuse_closeness(const struct tree *t, const struct tree_pr
 struct status tree_open(struct tree *t, pid_t pid, struct errmsg *msg)
 {
     size_t threads = 0;
-    *t = (struct tree){0};
+    *t = (struct tree){};
     TRY(freeze_all(t, pid, msg));
     /* Parents were found before their children. */
     for (size_t i = 0; i < t->count; i++) {
@@ -277,5 +277,5 @@ void tree_close(struct tree *t)
         snapshot_draft_close(&t->items[i].draft);
     }
     mem_free(t->items);
-    *t = (struct tree){0};
+    *t = (struct tree){};
 }

@@ -20,7 +20,7 @@ uint32_t xsave_size(uint64_t features, const struct xsave_part part[64])
 
 bool xsave_cut(uint8_t *area, size_t size, uint64_t *features, uint32_t *bytes)
 {
-    struct xsave_part part[FEATURES] = {{0}};
+    struct xsave_part part[FEATURES] = {};
     uint64_t all = 0;
     uint64_t in_use = 0;
     memcpy(&all, area + FEATURES_AT, sizeof all);

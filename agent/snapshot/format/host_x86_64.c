@@ -31,10 +31,10 @@ static int isa_level(unsigned ecx1, unsigned ebx7)
  * Leaf 0xD says how large the registers are that the kernel saves. */
 void snapshot_host_cpu(char *text, size_t size)
 {
-    unsigned a[3] = {0};
-    unsigned b[3] = {0};
-    unsigned c[3] = {0};
-    unsigned d[3] = {0};
+    unsigned a[3] = {};
+    unsigned b[3] = {};
+    unsigned c[3] = {};
+    unsigned d[3] = {};
     (void)__get_cpuid(1, &a[0], &b[0], &c[0], &d[0]);
     (void)__get_cpuid_count(7, 0, &a[1], &b[1], &c[1], &d[1]);
     (void)__get_cpuid_count(0xd, 0, &a[2], &b[2], &c[2], &d[2]);

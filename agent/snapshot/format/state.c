@@ -53,7 +53,7 @@ void snapshot_draft_close(struct snapshot_draft *d)
     for (size_t i = 0; i < SNAPSHOT_SECTIONS_COUNT_; i++) {
         buffer_close(&d->sections[i]);
     }
-    *d = (struct snapshot_draft){0};
+    *d = (struct snapshot_draft){};
 }
 
 struct status snapshot_draft_add(struct snapshot_draft *d, enum snapshot_section_kind section,
@@ -702,7 +702,7 @@ struct status snapshot_state_check(struct bytes state, struct errmsg *msg)
 
 struct snapshot_summary snapshot_state_summary(struct bytes state)
 {
-    struct snapshot_summary sum = {0};
+    struct snapshot_summary sum = {};
     while (state.size > 0) {
         const struct view v = {.header = (const void *)state.data};
         const struct snapshot_map *m = rows(&v, SNAPSHOT_MAPS);

@@ -158,7 +158,7 @@ struct task {
 /* The one with the next higher number than this, whoever makes it. */
 static struct task next_task(const struct restore *r, uint32_t above)
 {
-    struct task found = {0};
+    struct task found = {};
     for (const struct snapshot_header *h = r->first; h < r->end; h = restore_next_part(h)) {
         const struct restore part = {.header = h};
         const struct snapshot_thread *t = restore_rows(&part, SNAPSHOT_THREADS);

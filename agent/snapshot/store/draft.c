@@ -143,7 +143,7 @@ static struct status packs_sync(struct draft *d, struct errmsg *msg)
 /* The manifest's file, and what the store will remember of the snapshot. */
 static struct status manifest_write(struct draft *d, struct snapshot *taken, struct errmsg *msg)
 {
-    struct buffer file = {0};
+    struct buffer file = {};
     struct status st = snapshot_manifest_seal(d->manifest.secret, &d->id, &d->manifest, &file, msg);
     if (status_is_ok(st)) {
         st = store_make_room(d->store, disk_bytes(file.size), msg);
@@ -218,7 +218,7 @@ void draft_close(struct draft *d)
     pthread_mutex_unlock(&s->lock);
     mem_free(d->chunks);
     snapshot_manifest_close(&d->manifest);
-    *d = (struct draft){0};
+    *d = (struct draft){};
 }
 
 /* ---- Putting ---- */

@@ -110,7 +110,7 @@ static struct status rows_take(struct draft *d, const struct snapshot_manifest *
 struct status snapshot_fetch_open(struct snapshot_fetch **out, struct snapshot_store *s,
                                   struct bytes manifest, struct errmsg *msg)
 {
-    struct snapshot_manifest m = {0};
+    struct snapshot_manifest m = {};
     struct snapshot_info here;
     struct status st = snapshot_manifest_open(store_secret(s), NULL, manifest, &m, msg);
     if (!status_is_ok(st)) {

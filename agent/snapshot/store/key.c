@@ -100,7 +100,7 @@ struct status snapshot_key_decode(struct bytes json, struct snapshot_key *out, s
         return status_fail(msg, STATUS_INVALID, "snapshot key: not a JSON object%s%s",
                            object == NULL ? ": " : "", object == NULL ? error.text : "");
     }
-    struct snapshot_key key = {0};
+    struct snapshot_key key = {};
     struct status s = object_read(object, &key, msg);
     json_decref(object);
     if (status_is_ok(s)) {
@@ -112,7 +112,7 @@ struct status snapshot_key_decode(struct bytes json, struct snapshot_key *out, s
 struct status snapshot_key_digest(const struct snapshot_key *key, struct digest *out,
                                   struct errmsg *msg)
 {
-    struct buffer json = {0};
+    struct buffer json = {};
     struct status s = snapshot_key_encode(key, &json, msg);
     if (status_is_ok(s)) {
         struct digest d;

@@ -43,7 +43,7 @@ static struct status file_append(const char *folder, const char *name, struct bu
 static struct status files_sum(const char *folder, const char *const *names,
                                char out[SHORT_HEX + 1], struct errmsg *msg)
 {
-    struct buffer all = {0};
+    struct buffer all = {};
     struct status s = status_ok();
     for (; *names != NULL && status_is_ok(s); names++) {
         s = file_append(folder, *names, &all, msg);
@@ -204,11 +204,11 @@ struct status snapshot_key_restores(const struct snapshot_key *key, struct bytes
 static struct status secret_make(const char *path, struct snapshot_secret *out, struct errmsg *msg)
 {
     char temporary[PATH_BYTES];
-    AUTO_SEAL_KEY struct seal_key key = {{0}};
+    AUTO_SEAL_KEY struct seal_key key = {};
     (void)snprintf(temporary, sizeof temporary, "%s.new", path);
     (void)unlink(temporary);
     TRY(status_prefix(msg, seal_key_make(&key), "random bytes for a key"));
-    AUTO_DRAFT struct file_draft d = {0};
+    AUTO_DRAFT struct file_draft d = {};
     if (!file_draft_open(&d, AT_FDCWD, path, temporary, 0600) ||
         !file_draft_commit(&d, bytes_of(key.v, sizeof key.v), FILE_SYNCED)) {
         return file_error(msg, "write", path);

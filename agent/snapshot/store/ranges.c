@@ -25,7 +25,7 @@ struct status snapshot_store_set_ranges(struct snapshot_store *s, const struct d
         return status_fail(msg, STATUS_LIMIT, "over %d ranges of pages", SNAPSHOT_RANGES_MAX);
     }
     TRY(reading_begin(s, name, &r, msg));
-    struct buffer file = {0};
+    struct buffer file = {};
     struct status st = snapshot_ranges_ascend(ranges, count, r.manifest.info.memory_bytes)
                            ? ranges_seal(store_secret(s), &r.snapshot->id, ranges, count, &file)
                            : status_of(STATUS_INVALID);
@@ -46,7 +46,7 @@ struct status snapshot_store_set_ranges(struct snapshot_store *s, const struct d
 void reading_ranges(const struct reading *r, struct snapshot_range **out, size_t *count)
 {
     char name[STORE_NAME_BYTES];
-    struct buffer file = {0};
+    struct buffer file = {};
     struct snapshot_range *ranges = NULL;
     size_t found = 0;
     store_file_name(&r->snapshot->id, PAGES_SUFFIX, name);

@@ -36,7 +36,7 @@ void file_id_format(const struct file_id *id, char out[FILE_ID_STRING_BYTES])
 
 bool file_id_parse(const char *text, struct file_id *out)
 {
-    struct file_id id = {0};
+    struct file_id id = {};
     if (!hex_parse(text, id.v, sizeof id.v, NULL)) {
         return false;
     }
@@ -67,7 +67,7 @@ static struct status text_put(struct buffer *out, const char *text)
 
 static struct status info_put(struct buffer *out, const struct snapshot_info *i, struct errmsg *msg)
 {
-    struct buffer json = {0};
+    struct buffer json = {};
     struct status s = snapshot_key_encode(&i->key, &json, msg);
     if (status_is_ok(s)) {
         s = buffer_put_blob(out, bytes_of(json.data, json.size));
@@ -197,7 +197,7 @@ void snapshot_manifest_close(struct snapshot_manifest *m)
     }
     mem_free(m->chunks);
     mem_free(m->packs);
-    *m = (struct snapshot_manifest){0};
+    *m = (struct snapshot_manifest){};
 }
 
 static struct status manifest_encode(const struct snapshot_manifest *m, struct buffer *out,
@@ -274,7 +274,7 @@ struct status snapshot_manifest_decode(struct bytes body, struct snapshot_manife
                                        struct errmsg *msg)
 {
     struct reader r = reader_of(body);
-    struct snapshot_manifest m = {0};
+    struct snapshot_manifest m = {};
     struct status s = info_read(&r, &m.info, msg);
     if (status_is_ok(s)) {
         s = lists_read(&r, &m, msg);
@@ -311,7 +311,7 @@ struct status snapshot_manifest_seal(const struct store_secret *secret, const st
 {
     uint8_t aad[AAD_BYTES];
     AUTO_SEAL_KEY struct seal_key key;
-    struct buffer body = {0};
+    struct buffer body = {};
     size_t before = out->size;
     struct status s = seal_key_make(&key);
     s = status_is_ok(s) ? manifest_encode(m, &body, msg) : s;
@@ -339,7 +339,7 @@ static struct status key_unwrap(const struct store_secret *secret, const struct 
                                 struct bytes wrapped, struct seal_key *out, struct errmsg *msg)
 {
     uint8_t aad[AAD_BYTES];
-    struct buffer key = {0};
+    struct buffer key = {};
     struct status s =
         open_one(&secret->keys.wrap, purpose_aad(wrap_purpose, id, aad), wrapped, &key, msg);
     if (status_is_ok(s)) {
@@ -356,7 +356,7 @@ struct status snapshot_manifest_open(const struct store_secret *secret, const st
                                      struct errmsg *msg)
 {
     struct reader r = reader_of(file);
-    struct file_id found = {0};
+    struct file_id found = {};
     TRY(head_read(&secret, MAGIC_MANIFEST, &r, msg));
     struct bytes its = reader_bytes(&r, sizeof found.v);
     struct bytes wrapped = reader_bytes(&r, WRAPPED_BYTES);
@@ -370,7 +370,7 @@ struct status snapshot_manifest_open(const struct store_secret *secret, const st
     AUTO_SEAL_KEY struct seal_key key;
     TRY(key_unwrap(secret, &found, wrapped, &key, msg));
     uint8_t aad[AAD_BYTES];
-    struct buffer body = {0};
+    struct buffer body = {};
     struct status s =
         open_one(&key, purpose_aad(manifest_purpose, &found, aad), r.rest, &body, msg);
     if (status_is_ok(s)) {
@@ -393,7 +393,7 @@ static const char index_purpose[] = "skep snapshot index 1";
 struct status index_seal(const struct store_secret *secret, const struct index_row *rows,
                          size_t count, struct buffer *out, struct errmsg *msg)
 {
-    struct buffer body = {0};
+    struct buffer body = {};
     size_t before = out->size;
     struct status s = buffer_put_u32(&body, (uint32_t)count);
     for (size_t i = 0; i < count && status_is_ok(s); i++) {
@@ -449,7 +449,7 @@ struct status index_open(const struct store_secret *secret, struct bytes file,
                          struct index_row **rows, size_t *count, struct errmsg *msg)
 {
     struct reader r = reader_of(file);
-    struct buffer body = {0};
+    struct buffer body = {};
     TRY(head_read(&secret, MAGIC_INDEX, &r, msg));
     struct status s = open_one(&secret->keys.index, bytes_of(index_purpose, sizeof index_purpose),
                                r.rest, &body, msg);
@@ -468,7 +468,7 @@ struct status ranges_seal(const struct store_secret *secret, const struct file_i
                           const struct snapshot_range *ranges, size_t count, struct buffer *out)
 {
     uint8_t aad[AAD_BYTES];
-    struct buffer body = {0};
+    struct buffer body = {};
     struct status s = buffer_put_u32(&body, (uint32_t)count);
     for (size_t i = 0; i < count && status_is_ok(s); i++) {
         s = buffer_put_u32(&body, ranges[i].first);
@@ -507,7 +507,7 @@ struct status ranges_open(const struct store_secret *secret, const struct file_i
 {
     uint8_t aad[AAD_BYTES];
     struct reader r = reader_of(file);
-    struct buffer body = {0};
+    struct buffer body = {};
     TRY(head_read(&secret, MAGIC_PAGES, &r, NULL));
     struct status s =
         open_one(&secret->keys.index, purpose_aad(pages_purpose, id, aad), r.rest, &body, NULL);

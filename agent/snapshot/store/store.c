@@ -359,7 +359,7 @@ struct status reading_begin(struct snapshot_store *s, const struct digest *name,
                             struct reading *out, struct errmsg *msg)
 {
     char file_name[STORE_NAME_BYTES];
-    struct buffer file = {0};
+    struct buffer file = {};
     TRY(reading_hold(s, name, out, msg));
     const struct snapshot *p = out->snapshot;
     store_file_name(&p->id, MANIFEST_SUFFIX, file_name);

@@ -75,7 +75,7 @@ static struct status index_make(struct snapshot_store *s, struct buffer *out, st
 
 struct status store_index_write(struct snapshot_store *s, struct errmsg *msg)
 {
-    struct buffer file = {0};
+    struct buffer file = {};
     struct status st = index_make(s, &file, msg);
     if (status_is_ok(st)) {
         st = store_write(s, INDEX_NEW, bytes_of(file.data, file.size), msg);

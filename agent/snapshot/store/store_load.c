@@ -29,8 +29,8 @@ static uint64_t pages_size(const struct snapshot_store *s, const struct file_id 
 static struct status snapshot_load(struct snapshot_store *s, struct snapshot *p, struct errmsg *msg)
 {
     char name[STORE_NAME_BYTES];
-    struct buffer file = {0};
-    struct snapshot_manifest m = {0};
+    struct buffer file = {};
+    struct snapshot_manifest m = {};
     store_file_name(&p->id, MANIFEST_SUFFIX, name);
     struct status st = store_read(s, name, SNAPSHOT_MANIFEST_BYTES_MAX, &file, msg);
     if (status_is_ok(st)) {
@@ -94,7 +94,7 @@ static struct status rows_take(struct snapshot_store *s, const struct index_row 
 
 static struct status index_load(struct snapshot_store *s, struct errmsg *msg)
 {
-    struct buffer file = {0};
+    struct buffer file = {};
     struct index_row *rows = NULL;
     size_t count = 0;
     if (faccessat(s->folder, INDEX_NAME, F_OK, AT_SYMLINK_NOFOLLOW) != 0 && errno == ENOENT) {

@@ -21,8 +21,8 @@ enum {
 #define MESSAGE_ROW(upper, ...) [MESSAGE_##upper] = ROW(__VA_ARGS__, LOCAL(none))
 
 static const struct access_row messages[MESSAGE_TYPE_COUNT_] = {USER_MESSAGES(MESSAGE_ROW)};
-static const struct access_row queries[] = {QUERIES(ROW){0}};
-static const struct access_row actions[] = {ACTIONS(ROW){0}};
+static const struct access_row queries[] = {QUERIES(ROW){}};
+static const struct access_row actions[] = {ACTIONS(ROW){}};
 static const struct access_row scrape = {"instance_metrics", RIGHTS_SCRAPES, OBJECT_SCRAPE,
                                          AUDITED_COUNTED};
 

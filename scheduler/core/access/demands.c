@@ -381,14 +381,14 @@ static void demand_invocation(const struct core *c, const struct peer *p, const 
 {
     uint32_t rights = r->row->rights,
              own = r->row->object == OBJECT_OWN ? MAY(INVOCATION_SPAWN) : 0;
-    struct id128 id = {0};
+    struct id128 id = {};
     if (m->type == MESSAGE_OUTCOME_QUERY) {
         id = m->outcome_query.invocation;
     } else if (m->admin.name[0] == '\0') {
         demand_named(r, rights, arg_find(&m->admin, "function"));
         return;
     } else if (!status_is_ok(id_parse(m->admin.name, INVOCATION_PREFIX, &id, NULL))) {
-        id = (struct id128){0};
+        id = (struct id128){};
     }
     r->job = jobs_find(&c->catalog.jobs, id);
     if (own != 0 && r->job != NULL && invocation_is_own_builder(c, p, r->job)) {

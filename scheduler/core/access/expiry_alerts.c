@@ -170,7 +170,7 @@ static void certificates_check(struct core *c, struct core_time now, struct aren
 
 void expiry_alerts_raise(struct core *c, struct core_time now)
 {
-    struct arena a = {0};
+    struct arena a = {};
     join_tokens_check(c, now, &a);
     certificates_check(c, now, &a);
     api_tokens_check(c, now);

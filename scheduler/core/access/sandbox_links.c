@@ -28,12 +28,12 @@ enum { HTTPS_PORT = 443, URL_BYTES = 512, OBJECT_BYTES = NAME_BYTES_MAX + 1 + ID
 static bool text_sign(const struct core *c, const struct job *j, const char *text, uint8_t *out,
                       size_t size)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct state_job content;
     char key[ID_STRING_BYTES];
     jobs_content(&c->catalog.jobs, j, &a, &content);
     const struct id128 secret =
-        content.opener_count > 0 ? content.opener->link_key : (struct id128){0};
+        content.opener_count > 0 ? content.opener->link_key : (struct id128){};
     arena_close(&a);
     id_format(secret, INVOCATION_PREFIX, key);
     const struct digest mac = hmac_of(key, text);
@@ -60,7 +60,7 @@ static bool tunnel_sign(const struct core *c, const struct job *j, struct sandbo
 
 static struct sandbox_ports declared_ports(const struct core *c, const struct job *j)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct state_job content;
     struct sandbox_ports ports = {.count = 0};
     jobs_content(&c->catalog.jobs, j, &a, &content);
@@ -168,7 +168,7 @@ bool sandbox_links_admit(struct core *c, const struct peer *p, const struct mess
         tunnel_exchange(c, p, &tunnel, m);
         return false;
     }
-    struct sandbox_link l = {0};
+    struct sandbox_link l = {};
     const struct job *j = sandbox_link_parse(m->call.link, &l) ? sandbox_find(c, l.hold) : NULL;
     const bool known = j != NULL && strcmp(j->function->name, l.function.text) == 0;
     if (!known || !link_opens(c, j, &l, &m->call)) {
@@ -293,7 +293,7 @@ static struct status link_answer(struct core *c, const struct peer *p, const str
                                  struct errmsg *msg)
 {
     const struct job *j = NULL;
-    struct sandbox_link l = {0};
+    struct sandbox_link l = {};
     char link[SANDBOX_LINK_BYTES], url[URL_BYTES] = "", detail[64];
     TRY(own_sandbox_find(c, p, m->admin.name, &j, msg));
     TRY(link_make(c, j, &m->admin, &l, msg));

@@ -161,7 +161,7 @@ void application_deletion_begin(struct core *c, struct core_time now, uint64_t p
     if (from == NULL) {
         return;
     }
-    struct arena a = {0};
+    struct arena a = {};
     struct errmsg msg = {.text = ""};
     const struct application application = application_find(&c->catalog, m->admin.name, &a);
     const struct status s = application.count == 0 ? application_unknown(m->admin.name, &msg)

@@ -35,7 +35,7 @@ static void row_add(struct table *t)
 {
     t->full = t->full || (t->count == t->capacity && !rows_grow(t));
     if (!t->full) {
-        t->rows[t->count++] = (struct record){0};
+        t->rows[t->count++] = (struct record){};
         t->fields_capacity = 0;
     }
 }

@@ -32,7 +32,7 @@ struct id128 core_new_id(struct core *c, struct core_time now)
 struct id128 core_applied_invocation(const struct core *c, uint64_t index)
 {
     const struct applied *o = &c->outcomes[index % OUTCOMES_MAX];
-    return index != 0 && o->index == index ? o->invocation : (struct id128){0};
+    return index != 0 && o->index == index ? o->invocation : (struct id128){};
 }
 
 bool core_settled(const struct core *c, struct core_time now)

@@ -122,7 +122,7 @@ static struct status job_read(struct restored_jobs *l, struct bytes frame, uint6
     if (j.index <= index_max) {
         return status_ok();
     }
-    struct buffer again = {0};
+    struct buffer again = {};
     j.index = index_max;
     struct status s = state_job_encode(&j, &again);
     to->changed = true;
@@ -217,7 +217,7 @@ static struct status state_load(struct core *c, struct core_time now, struct byt
 static struct status finish(struct core *c, struct core_time now, const struct command *cmd,
                             struct errmsg *msg)
 {
-    struct buffer collected = {0};
+    struct buffer collected = {};
     struct status s = buffer_reserve(&collected, (size_t)c->restore.size);
     for (const struct restore_piece *p = c->restore.first; p != NULL && status_is_ok(s);
          p = p->next) {
@@ -364,7 +364,7 @@ struct status core_restore_judge(const struct core *c, const struct command_rest
     }
     const struct restore none = {.total = 0};
     struct arena a = {.bytes_max = SIZE_MAX / 2};
-    struct buffer gathered = {0};
+    struct buffer gathered = {};
     struct state from = {.functions_count = 0};
     struct status s = head_gather(p->offset == 0 ? &none : r, p->data, &gathered);
     struct reader in = reader_of(bytes_of(gathered.data, gathered.size));
@@ -412,7 +412,7 @@ struct status restore_pin_encode(const struct restore_pin *p, struct parts *out)
 {
     uint64_t offset = 0;
     const struct restore_piece *piece = p == NULL ? NULL : p->first;
-    struct buffer frame = {0};
+    struct buffer frame = {};
     struct status s = status_ok();
     for (uint64_t i = 0; p != NULL && i < p->pieces && status_is_ok(s); i++) {
         piece = i == 0 ? piece : piece->next;

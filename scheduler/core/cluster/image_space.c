@@ -163,7 +163,7 @@ struct yielding {
 static struct yielding unused_measure(const struct core *c, struct core_time now,
                                       const struct space_request *r)
 {
-    struct yielding y = {0};
+    struct yielding y = {};
     image_uses_mark(&c->catalog, NULL);
     kept_mark(&c->catalog, r->space, r->kept);
     for (const struct catalog_image *i = c->catalog.images.images; i != NULL; i = i->hh.next) {

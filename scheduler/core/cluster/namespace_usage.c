@@ -35,7 +35,7 @@ static uint64_t capacity_bound(const struct core *c, struct share_use use, uint6
 static void calls_rows(const struct core *c, struct table *t, const char *function)
 {
     const struct namespace_state *n = namespace_state_find(c, function);
-    const struct call_load own = n == NULL ? (struct call_load){0} : n->calls;
+    const struct call_load own = n == NULL ? (struct call_load){} : n->calls;
     limit_row(t, "calls", (struct share_use){own.count, c->calls.count}, c->config.calls_max);
     limit_row(t, "call_bytes", (struct share_use){own.bytes, c->calls.bytes}, c->payload_bytes_max);
 }

@@ -61,14 +61,14 @@ static struct status head_encode(const struct core_pin *p, bool idle, struct par
 {
     struct arena a = {.bytes_max = SIZE_MAX / 2};
     struct errmsg msg = {.text = ""};
-    struct buffer head = {0};
+    struct buffer head = {};
     struct state state;
     struct status s = state_decode(bytes_of(p->catalog.data, p->catalog.size), &a, &state, &msg);
     if (status_is_ok(s)) {
         state.jobs_count = idle ? 0 : state.jobs_count - jobs_pin_markers(p->jobs);
         state.uploads_count = 0;
         if (idle) {
-            state.input_secret = (struct bytes){0}; /* the first spawn brings another one */
+            state.input_secret = (struct bytes){}; /* the first spawn brings another one */
         }
         for (size_t i = 0; i < state.backup_count; i++) {
             state.backup[i].credentials = "";

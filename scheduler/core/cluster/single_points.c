@@ -210,7 +210,7 @@ static void quorum_check(struct search *s)
 
 static void ca_key_check(struct search *s)
 {
-    struct holders keys = {0}, voters = {0};
+    struct holders keys = {}, voters = {};
     for (struct machine *m = s->machines; m != NULL; m = m->hh.next) {
         holders_add(&keys, m->has_ca_key ? m : NULL);
         holders_add(&voters, m->voters > 0 ? m : NULL);
@@ -234,7 +234,7 @@ static void urls_check(struct search *s)
     if (host == NULL || catalog_setting_find(&c->catalog, GATEWAY_NAMES_SETTING, NULL) != NULL) {
         return;
     }
-    struct holders h = {0};
+    struct holders h = {};
     for (const struct gateway *g = c->gateways; g != NULL; g = g->next) {
         const char *its_host = gateway_api_host(g);
         if (its_host != NULL && strcmp(its_host, host) == 0) {
@@ -250,7 +250,7 @@ static void urls_check(struct search *s)
 
 static void gateways_check(struct search *s)
 {
-    struct holders h = {0};
+    struct holders h = {};
     for (struct machine *m = s->machines; m != NULL; m = m->hh.next) {
         holders_add(&h, m->gateways > 0 ? m : NULL);
     }
@@ -269,7 +269,7 @@ static void gateways_check(struct search *s)
  * their host's directory, and the daemons cannot see that host. */
 static void volumes_check(struct search *s)
 {
-    struct holders disks = {0}, mounts = {0}, nodes = {0};
+    struct holders disks = {}, mounts = {}, nodes = {};
     for (const struct placed_node *p = s->nodes; p < s->nodes + s->nodes_count; p++) {
         const struct directory_report *d = directory_find(&p->node->volumes, SHARED_DIRECTORY);
         holders_add(&nodes, p->machine);
@@ -427,12 +427,12 @@ static void builds_check(struct search *s)
     } else if (pools_add_machines(s, false)) {
         return;
     }
-    struct holders h = {0};
+    struct holders h = {};
     unsigned best = 1;
     for (const struct placed_node *p = s->nodes; p < s->nodes + s->nodes_count; p++) {
         const unsigned rank = build_rank(p->node, &label);
         if (rank > best) {
-            h = (struct holders){0};
+            h = (struct holders){};
             best = rank;
         }
         if (rank == best) {
@@ -465,7 +465,7 @@ static void functions_count(struct search *s)
         if (!is_deployed(s->core, f)) {
             continue;
         }
-        struct holders h = {0};
+        struct holders h = {};
         for (size_t i = 0; i < s->nodes_count && !h.several; i++, checks++) {
             if (fleet_failing_empty(f->group, s->nodes[i].node->placed) == 0) {
                 holders_add(&h, s->nodes[i].machine);

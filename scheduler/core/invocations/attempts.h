@@ -102,7 +102,7 @@ static inline struct id128 attempt_parent(const struct attempt *a)
 {
     return a->wait != NULL                           ? a->wait->parent->key.invocation
            : a->job != NULL && a->job->child != NULL ? a->job->child->family->parent
-                                                     : (struct id128){0};
+                                                     : (struct id128){};
 }
 
 /* Whether an attempt that ran and ended with that code counts against its revision. */

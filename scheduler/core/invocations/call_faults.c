@@ -159,7 +159,7 @@ void call_faults_release(struct core *c, struct core_time now, struct attempt *a
         due_at(c, a, now.mono_us + SEND_AGAIN_US);
         return;
     }
-    struct arena arena = {0};
+    struct arena arena = {};
     struct attempt_input input = {.payload = bytes_of(a->payload, a->payload_size)};
     if (durable) {
         struct state_job content;

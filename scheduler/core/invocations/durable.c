@@ -360,7 +360,7 @@ static bool is_too_old(const struct core *c, struct core_time now, const struct 
 static bool has_failed_on_canary(const struct core *c, const struct function_state *f,
                                  const struct job *j)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct state_job content;
     bool failed = false;
     jobs_content(&c->catalog.jobs, j, &a, &content);
@@ -528,7 +528,7 @@ bool durable_run(struct core *c, struct core_time now, struct function_state *f)
         }
         return proposed;
     }
-    struct arena a = {0};
+    struct arena a = {};
     struct state_job content;
     jobs_content(&c->catalog.jobs, j, &a, &content);
     c->stats.attempts_durable++;
@@ -549,7 +549,7 @@ bool durable_adopt(struct core *c, struct core_time now, struct instance *i,
         (r->lease_us != 0 && !attempt_leases_resume(c, now, j, r)) || j->busy) {
         return false;
     }
-    struct arena a = {0};
+    struct arena a = {};
     struct state_job content;
     jobs_content(&c->catalog.jobs, j, &a, &content);
     jobs_take(&c->catalog.jobs, j);

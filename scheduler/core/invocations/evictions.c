@@ -50,7 +50,7 @@ static void release_done(void *data, struct status s, const char *message, uint6
 /* False: the log refused the command. */
 static bool evict(struct core *c, struct core_time now, struct eviction *e, const struct job *j)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct state_job s;
     jobs_content(&c->catalog.jobs, j, &a, &s);
     e->bytes += s.output_bytes;

@@ -39,7 +39,7 @@ static struct function_state *function_state_new(struct core *c, const char *nam
 {
     struct function_state *f = mem_must(mem_zalloc(1, sizeof *f));
     memcpy(f->name, name, strlen(name) + 1);
-    f->next = f->side = revision_state_get(f, &(struct digest){{0}});
+    f->next = f->side = revision_state_get(f, &(struct digest){});
     f->group = fleet_group_new(c->fleet, f->name);
     f->priority = f->own_priority = MANIFEST_PRIORITY_DEFAULT;
     f->base = base;
@@ -141,7 +141,7 @@ static void sides_follow(const struct core *c, struct function_state *f,
         f->current = revision_derive(f, f->current, &f->derived[0]);
         canary = canary == NULL ? NULL : revision_derive(f, canary, &f->derived[1]);
     }
-    f->side = revision_state_get(f, known == NULL ? &(struct digest){{0}} : &known->current);
+    f->side = revision_state_get(f, known == NULL ? &(struct digest){} : &known->current);
     struct revision_state *other = canary == NULL ? NULL : revision_state_get(f, &canary->id);
     *(f->base != NULL ? &f->held_canary : &f->canary) = other;
     f->next = f->next == other ? other : f->side;
@@ -165,7 +165,7 @@ static void changed(struct core *c, struct function_state *f, const struct catal
     }
     f->index = known == NULL ? 0 : known->index;
     start_allowed(f->side); /* Another revision may start where the last one could not. */
-    f->side->crash_loop = (struct crash_loop){0};
+    f->side->crash_loop = (struct crash_loop){};
     trial_changed(c, f);
     f->replacing = false;
     claim_forget(c, f);
@@ -175,7 +175,7 @@ static void changed(struct core *c, struct function_state *f, const struct catal
 static void scale_changes_follow(struct core *c, struct function_state *f,
                                  const struct catalog_function *known)
 {
-    f->bounds = known == NULL     ? (struct scale_bounds){0}
+    f->bounds = known == NULL     ? (struct scale_bounds){}
                 : f->base != NULL ? (struct scale_bounds){.max = MANIFEST_SCALE_MAX_MAX}
                                   : scale_bounds_of(known);
     const uint64_t due_ms = known == NULL ? UINT64_MAX : scale_overrides_due_ms(&known->overrides);
@@ -267,7 +267,7 @@ static void follow(struct core *c, struct core_time now, struct function_state *
          r = r->next) {
         f->writes_shared = f->writes_shared || spec_writes_shared(&r->spec);
     }
-    struct sides_before before[HOLD_KINDS] = {0};
+    struct sides_before before[HOLD_KINDS] = {};
     for (struct function_state *g = f; g != NULL; g = function_holds_next(g)) {
         before[g->hold] = (struct sides_before){g->side, canary_of(g)};
         sides_follow(c, g, known);

@@ -51,7 +51,7 @@ static bool was_stopped(const struct core *c, const struct job *j)
     if (j->state != INVOCATION_DEAD) {
         return j->state == INVOCATION_CANCELED;
     }
-    struct arena a = {0};
+    struct arena a = {};
     struct state_job s;
     jobs_content(&c->catalog.jobs, j, &a, &s);
     arena_close(&a);
@@ -170,7 +170,7 @@ bool nested_canceled_with_parent(const struct core *c, const struct job *j)
     if (j->state != INVOCATION_CANCELED) {
         return false;
     }
-    struct arena a = {0};
+    struct arena a = {};
     struct state_job s;
     jobs_content(&c->catalog.jobs, j, &a, &s);
     const bool with_parent = strstr(s.message, REASON) != NULL;

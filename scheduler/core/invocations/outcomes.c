@@ -87,7 +87,7 @@ static void input_send(struct core *c, const struct outcome_asker *to, const str
         payload_parts_send(c, to->peer, &part, j);
         return;
     }
-    struct arena a = {0};
+    struct arena a = {};
     struct state_job s;
     jobs_content(&c->catalog.jobs, j, &a, &s);
     struct message m = {.type = MESSAGE_OUTCOME,
@@ -114,7 +114,7 @@ static void outcome_send(struct core *c, const struct outcome_asker *to, const s
         input_send(c, to, j);
         return;
     }
-    struct arena a = {0};
+    struct arena a = {};
     struct state_job s;
     char held[REASON_BYTES_MAX] = "", blocked[UNSTORED_TEXT_BYTES];
     unstored_explain(c, j->function, j, blocked);
@@ -156,7 +156,7 @@ static void outcome_send(struct core *c, const struct outcome_asker *to, const s
         m.outcome.labels_count = s.labels_count;
     } else if (s.hold != HOLD_NONE) { /* Only its owner may read what a sandbox has printed. */
         m.outcome.output = bytes_of(NULL, 0);
-        m.outcome.output_ref = (struct digest){{0}};
+        m.outcome.output_ref = (struct digest){};
         m.outcome.output_bytes = 0;
     }
     char obstacle[REASON_BYTES_MAX];
@@ -166,7 +166,7 @@ static void outcome_send(struct core *c, const struct outcome_asker *to, const s
         const bool has_canary = f->held_canary != NULL && !release_is_staged(f->base);
         m.outcome.instance = hold_instance(j)->id;
         m.outcome.revision = hold_instance(j)->side->id;
-        m.outcome.canary = has_canary ? f->held_canary->id : (struct digest){{0}};
+        m.outcome.canary = has_canary ? f->held_canary->id : (struct digest){};
         m.outcome.notice = ending.reason;
         m.outcome.ends_in_ms = ending.in_ms;
     } else if (j->function->hold != HOLD_NONE && j->lane != NULL && j->function->state != NULL) {

@@ -100,7 +100,7 @@ struct parent_timeout queued_children_judge_late(const struct core *c, const str
 {
     const struct job_family *family =
         code == STATUS_TIMEOUT ? job_family_find(&c->catalog.jobs, j->id) : NULL;
-    struct attempt_children k = {0};
+    struct attempt_children k = {};
     for (const struct job_child *child = family != NULL ? family->attached : NULL; child != NULL;
          child = child->next) {
         if (!child->job->delayed) {
@@ -108,7 +108,7 @@ struct parent_timeout queued_children_judge_late(const struct core *c, const str
             k.resumed = k.served = true; /* The callee's node may not have registered yet. */
         }
     }
-    return k.resumed ? verdict_of(j, &k) : (struct parent_timeout){0};
+    return k.resumed ? verdict_of(j, &k) : (struct parent_timeout){};
 }
 
 struct parent_timeout queued_children_judge(const struct core *c, struct core_time now,
@@ -119,7 +119,7 @@ struct parent_timeout queued_children_judge(const struct core *c, struct core_ti
     }
     return a->job != NULL && a->attempt_term != c->term
                ? queued_children_judge_late(c, a->job, code)
-               : (struct parent_timeout){0};
+               : (struct parent_timeout){};
 }
 
 const char *queued_children_explain(struct parent_timeout t, const char *message,

@@ -78,7 +78,7 @@ static bool fire(struct core *c, struct core_time now, const struct catalog_func
     struct command cmd = spawn_make(c, now, f->name, k, at_ms, key);
     struct errmsg msg;
     if (!status_is_ok(
-            work_bounds_spawn(c, now, &cmd.command_spawn, &(struct core_storing){0}, &msg))) {
+            work_bounds_spawn(c, now, &cmd.command_spawn, &(struct core_storing){}, &msg))) {
         return false;
     }
     cmd.command_spawn.invocation = core_new_id(c, now);
@@ -151,7 +151,7 @@ static uint64_t last_ended_ms(const struct core *c, const struct catalog_functio
     if (j == NULL || j->state == INVOCATION_QUEUED) {
         return j == NULL ? 0 : UINT64_MAX;
     }
-    struct arena a = {0};
+    struct arena a = {};
     struct state_job content;
     jobs_content(&c->catalog.jobs, j, &a, &content);
     arena_close(&a);
@@ -387,7 +387,7 @@ static struct status run_propose(struct core *c, struct core_time now, const str
     TRY(run_check(c, now, f, k, msg));
     char key[KEY_BYTES];
     struct command cmd = spawn_make(c, now, f->name, k, durable_wall_ms(c, now), key);
-    TRY(work_bounds_spawn(c, now, &cmd.command_spawn, &(struct core_storing){0}, msg));
+    TRY(work_bounds_spawn(c, now, &cmd.command_spawn, &(struct core_storing){}, msg));
     struct requested_run *r = mem_alloc(sizeof *r);
     if (r == NULL) {
         return status_fail(msg, STATUS_LIMIT, "the scheduler is out of memory");

@@ -93,7 +93,7 @@ static void output_pass(struct core *c, struct core_time now, const struct strea
         return;
     }
     struct message m = {.type = MESSAGE_ITEMS, .request = r->request, .items = *items};
-    m.items.instance = (struct id128){0};
+    m.items.instance = (struct id128){};
     m.items.release_token = 0;
     if (items->offset == 0 && r->stream->kind == ITEM_KIND_HTTP) {
         head_note(c, now, r, &m.items);

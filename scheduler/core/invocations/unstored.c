@@ -135,7 +135,7 @@ static void hold_end_without_output(struct core *c, struct core_time now, uint64
 {
     struct result bare = *r;
     bare.output = bytes_of(NULL, 0);
-    bare.output_ref = (struct digest){{0}};
+    bare.output_ref = (struct digest){};
     bare.output_bytes = 0;
     evictions_ask(c, &j->function->space->name);
     durable_late(c, now, peer, &bare);

@@ -395,7 +395,7 @@ static struct status upload_size_check(const struct core *c, const struct job_na
     /* Equal parts are stored once. */
     bytes = (bytes < n->file_bytes ? bytes : n->file_bytes) + jobs_file_bytes(more);
     const uint64_t bound =
-        namespaces_are_shared(c) ? share_bound_within((struct share_use){0}, max) : max;
+        namespaces_are_shared(c) ? share_bound_within((struct share_use){}, max) : max;
     return max == 0 || bytes <= bound
                ? status_ok()
                : status_fail(msg, STATUS_INVALID,

@@ -67,7 +67,7 @@ void cpu_load_note(struct core *c, struct core_time now, struct instance *i, uin
     struct cpu_load *l = &i->cpu_load;
     if (i->state != INSTANCE_READY || !instance_is_balanced(i) || i->gpus > 0 ||
         i->cpu_millis == 0) {
-        *l = (struct cpu_load){0};
+        *l = (struct cpu_load){};
         return;
     }
     if (l->measured_us != 0) {

@@ -33,7 +33,7 @@ void fetch_meter_note(struct fetch_meter *m, struct core_time now, uint64_t done
                       uint64_t bytes, const char *source)
 {
     if (bytes == 0) {
-        *m = (struct fetch_meter){0};
+        *m = (struct fetch_meter){};
         return;
     }
     const uint64_t done = done_bytes < bytes ? done_bytes : bytes;

@@ -47,12 +47,12 @@ bool hold_revision_of(const struct core *c, const struct job *hold, struct diges
     if (!hold->has_options) {
         return false;
     }
-    struct arena a = {0};
+    struct arena a = {};
     struct state_job content;
     jobs_content(&c->catalog.jobs, hold, &a, &content);
     const bool names = content.options->revision[0] != '\0';
     if (names && !status_is_ok(digest_parse(content.options->revision, out, NULL))) {
-        *out = (struct digest){{0}}; /* No revision has this ID. */
+        *out = (struct digest){}; /* No revision has this ID. */
     }
     arena_close(&a);
     return names;

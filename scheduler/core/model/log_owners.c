@@ -18,7 +18,7 @@ static struct name name_of(const char *text)
 
 static struct log_subject application_subject(const struct core *c, const char *name)
 {
-    struct arena a = {0};
+    struct arena a = {};
     const struct application application = application_find(&c->catalog, name, &a);
     const struct log_subject s = {
         .function = name_of(application.count > 0 ? application.functions[0]->name : name),
@@ -38,7 +38,7 @@ struct log_subject log_subject_of(const struct core *c, const struct logs *reque
                  status_is_ok(id_parse(request->selector, INVOCATION_PREFIX, &s.invocation, NULL));
     const char *known = "";
     if (!id_is_zero(s.instance)) {
-        s.invocation = (struct id128){0};
+        s.invocation = (struct id128){};
         known = instance_function_name(c, s.instance);
     } else {
         const struct job *j = jobs_find(&c->catalog.jobs, s.invocation);
@@ -88,7 +88,7 @@ struct log_members log_members_of(const struct core *c, const struct logs *reque
     if (!request->application) {
         return (struct log_members){.count = 0};
     }
-    struct arena scratch = {0};
+    struct arena scratch = {};
     const struct application found = application_find(&c->catalog, request->selector, &scratch);
     const struct log_members all = {
         .functions = mem_must(arena_zalloc(a, found.count + 1, sizeof *all.functions)),

@@ -37,7 +37,7 @@ static void namespace_share_close(struct namespace_share *s)
             mem_free(s->sums[priority][kind]);
         }
     }
-    *s = (struct namespace_share){0};
+    *s = (struct namespace_share){};
 }
 
 void namespace_state_release(struct core *c, struct namespace_state *n)

@@ -14,7 +14,7 @@ enum { CHECK_US = 10000000 };
 static void drop(struct node *n)
 {
     arena_reset(&n->gpu_arena);
-    n->gpu = (struct gpu_inventory){0};
+    n->gpu = (struct gpu_inventory){};
     n->gpu_said = false;
     n->gpu_unchecked = false;
 }

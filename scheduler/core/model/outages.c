@@ -42,7 +42,7 @@ void outages_note_success(struct core_time now, struct function_state *f)
     o->successes++;
     o->success_us = now.mono_us;
     o->longest = o->open.to_us != 0 ? outages_worst(now, o) : o->longest;
-    o->open = (struct outage_span){0};
+    o->open = (struct outage_span){};
 }
 
 void outages_note_end(struct core_time now, struct function_state *f, const struct usage_end *end)

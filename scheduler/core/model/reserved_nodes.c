@@ -100,7 +100,7 @@ struct name reserved_nodes_owner(const struct node_reservation *index, const str
     if (p != NULL) {
         owner_try(&owner, index, POOL_SELECTOR, "", p->name);
     }
-    struct arena a = {0};
+    struct arena a = {};
     size_t count;
     const struct node_label *labels = node_labels_list(k, node, NULL, 0, &a, &count);
     for (size_t i = 0; i < count; i++) {

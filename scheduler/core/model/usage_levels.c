@@ -174,7 +174,7 @@ static void gpu_use_add(struct gpu_use *use, const struct gpu_report *g, size_t 
 static void instance_gpus_measured(struct core *c, struct instance *i)
 {
     const struct gpu_inventory *all = &i->node->gpu;
-    struct gpu_use use = {0};
+    struct gpu_use use = {};
     for (size_t k = 0; k < all->gpus_count; k++) {
         const struct gpu_report *g = &all->gpus[k];
         const size_t users =
@@ -189,7 +189,7 @@ static void instance_gpus_measured(struct core *c, struct instance *i)
 
 static void node_measured(struct core *c, struct node *n, const struct heartbeat *h)
 {
-    struct gpu_use use = {0};
+    struct gpu_use use = {};
     for (size_t k = 0; k < n->gpu.gpus_count; k++) {
         const struct gpu_report *g = &n->gpu.gpus[k];
         if (g->parent == NULL || g->parent[0] == '\0') { /* A MIG instance is part of its GPU. */

@@ -55,7 +55,7 @@ struct work_in_flight work_in_flight_add(struct core *c, const struct command *c
 {
     const char *function = work_in_flight_function(c, cmd);
     if (function == NULL) {
-        return (struct work_in_flight){0};
+        return (struct work_in_flight){};
     }
     struct work_in_flight w = {.space = namespace_state_hold(c, function),
                                .load = {.requests = requested}};

@@ -96,7 +96,7 @@ static void check_send(struct core *c, struct core_time now, struct node *n)
     i->waiting = true;
     i->since_us = now.mono_us;
     i->round = ++c->isolation_round;
-    struct arena a = {0};
+    struct arena a = {};
     size_t schedulers = HASH_COUNT(c->catalog.schedulers);
     struct message m = {.type = MESSAGE_ISOLATION_CHECK, .term = c->term};
     m.isolation_check.round = i->round;

@@ -48,7 +48,7 @@ void node_volumes_keep(struct core *c, struct node *n, const struct volume_inven
         return;
     }
     arena_reset(&n->volumes_arena);
-    n->volumes = (struct volume_inventory){0};
+    n->volumes = (struct volume_inventory){};
     if (volumes != NULL) {
         const struct status s = volume_inventory_copy(&n->volumes_arena, volumes, &n->volumes);
         (void)mem_must(status_is_ok(s) ? n : NULL);

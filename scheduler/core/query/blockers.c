@@ -66,12 +66,12 @@ void blockers_close(struct blockers *b)
 {
     mem_free(b->all);
     mem_free(b->holds);
-    *b = (struct blockers){0};
+    *b = (struct blockers){};
 }
 
 uint32_t blockers_failing(const struct blockers *b, size_t gone)
 {
-    struct resources freed[HOLDINGS] = {{0}};
+    struct resources freed[HOLDINGS] = {};
     for (size_t at = 0; at < gone; at++) {
         const struct instance *i = b->all[at].instance;
         freed[i->holding] = resources_add(freed[i->holding], instance_resources(i), 1);

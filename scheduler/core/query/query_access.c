@@ -196,7 +196,7 @@ struct status ask_users(const struct core *c, const struct query *q, struct tabl
 {
     (void)q;
     (void)msg;
-    struct arena a = {0};
+    struct arena a = {};
     struct serials *serials = serials_by_user(c, t, &a);
     for (const struct access_user *u = c->catalog.access.users; u != NULL; u = u->hh.next) {
         holder_user_row(c, t, u->name, u, serials);

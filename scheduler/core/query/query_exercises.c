@@ -16,7 +16,7 @@ static bool is_overdue(const struct state_exercise *e, uint64_t wall_ms)
 
 static void put_texts(struct table *t, const char *key, const struct text *texts, size_t count)
 {
-    struct buffer all = {0};
+    struct buffer all = {};
     struct status s = buffer_printf(&all, "%s", "");
     for (size_t i = 0; i < count && status_is_ok(s); i++) {
         s = buffer_printf(&all, "%s%s", i == 0 ? "" : ",", texts[i].text);

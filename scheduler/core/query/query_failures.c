@@ -66,7 +66,7 @@ const char *failure_quote(const struct core *c, struct table *t, const char *fun
         !gate_reads_words(c, function)) {
         return "";
     }
-    struct arena scratch = {0};
+    struct arena scratch = {};
     const char *message = message_of(c, &(struct found){function, last, 0}, &scratch);
     size_t size = strcspn(message, "\r\n");
     while (size > QUOTED_BYTES_MAX || (size > 0 && (message[size] & 0xc0) == 0x80)) {
@@ -95,7 +95,7 @@ static void failure_row(const struct core *c, struct table *t, const struct foun
 {
     const struct failure *f = found->failure;
     const bool reads = gate_reads_words(c, found->function);
-    struct arena a = {0};
+    struct arena a = {};
     row_begin(t);
     put_number(t, "time_ms", f->time_ms);
     put(t, "function", VALUE_TEXT, found->function);

@@ -93,7 +93,7 @@ void family_put(const struct core *c, struct table *t, const struct job *j)
     const struct job_family *own = job_family_find(&c->catalog.jobs, j->id);
     const bool shows = up != NULL && gate_sees(c, up->function.text);
     char parent[ID_STRING_BYTES] = "";
-    struct members children = {0};
+    struct members children = {};
     if (shows) {
         id_format(up->parent, INVOCATION_PREFIX, parent);
     }
@@ -121,7 +121,7 @@ static void why_parent(const struct core *c, const char *name, struct id128 id, 
 {
     const struct job *j = jobs_find(&c->catalog.jobs, id);
     const struct attempt *a = attempt_find(c, id);
-    struct members m = {0};
+    struct members m = {};
     if (j != NULL && j->child != NULL) {
         member_add(c, &m, j->child->family->parent, j->child->family->function.text, "");
     } else if (a != NULL && a->wait != NULL && gate_sees(c, a->function->name)) {
@@ -141,7 +141,7 @@ static void why_waits(const struct core *c, const char *name, const struct neste
         return;
     }
     char id[ID_STRING_BYTES], lead[REASON_BYTES_MAX];
-    struct members m = {0};
+    struct members m = {};
     awaited_add(c, p, false, &m);
     member_format(p->key.invocation, id);
     (void)snprintf(lead, sizeof lead, "%s %swaits for children", id,
@@ -151,7 +151,7 @@ static void why_waits(const struct core *c, const char *name, const struct neste
 
 static void why_function(const struct core *c, const struct function_state *f, struct table *t)
 {
-    struct members callers = {0};
+    struct members callers = {};
     uint32_t rows = 0;
     for (const struct nested_parent *p = c->nested->parents; p != NULL; p = p->hh.next) {
         if (strcmp(p->function.text, f->name) == 0 && rows++ < NAMED_MAX) {
@@ -186,7 +186,7 @@ void why_family(const struct core *c, const char *name, struct table *t)
     const struct job_family *f = job_family_find(&c->catalog.jobs, id);
     if (f != NULL && gate_sees(c, f->function.text)) {
         char lead[REASON_BYTES_MAX];
-        struct members m = {0};
+        struct members m = {};
         spawned_add(c, f, &m);
         (void)snprintf(lead, sizeof lead, "spawned children, %u of %u unfinished", f->queued,
                        f->count);

@@ -242,7 +242,7 @@ struct status ask_function(const struct core *c, const struct query *q, struct t
     put_application(c, t, f);
     put_scale_bounds(c, t, f);
     put_number(t, "package_bytes", s->package_bytes);
-    struct buffer text = {0};
+    struct buffer text = {};
     const struct access_scope scope = access_scope_of(f->name);
     put_url(c, t, s, gate_reads_code(c, &scope));
     struct status shown = put_keys(t, s, gate_reads_code(c, &scope), &text);

@@ -166,7 +166,7 @@ struct status ask_images(const struct core *c, const struct query *q, struct tab
 
 static void put_texts(struct table *t, const char *key, const struct text *texts, size_t count)
 {
-    struct buffer all = {0};
+    struct buffer all = {};
     for (size_t i = 0; i < count; i++) {
         struct status s = buffer_append(&all, texts[i].text, strlen(texts[i].text));
         s = status_is_ok(s) ? buffer_append(&all, i + 1 == count ? "" : " ", i + 1 < count) : s;
@@ -182,7 +182,7 @@ static void put_texts(struct table *t, const char *key, const struct text *texts
  * knew the chunk lists could put the same files under another name. */
 static struct status put_spec(struct table *t, struct image_spec spec)
 {
-    struct buffer encoded = {0};
+    struct buffer encoded = {};
     spec.lists = spec.content_lists = spec.build_keys = bytes_of(NULL, 0);
     spec.step = "";
     const struct command cmd = {.type = COMMAND_IMAGE_PUT, .command_image_put.spec = &spec};

@@ -30,7 +30,7 @@ const char *query_job_state(const struct job *j)
 
 static void job_row(const struct core *c, struct table *t, const struct job *j)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct state_job s;
     jobs_content(&c->catalog.jobs, j, &a, &s);
     row_begin(t);

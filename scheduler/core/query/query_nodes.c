@@ -153,8 +153,8 @@ static void put_labels(const struct core *c, struct table *t, const char *name,
                                           [LABEL_OF_POOL] = " (pool)",
                                           [LABEL_OF_AGENT] = " (agent)",
                                           [LABEL_IGNORED] = " (agent, ignored)"};
-    struct arena a = {0};
-    struct buffer labels = {0}, sourced = {0};
+    struct arena a = {};
+    struct buffer labels = {}, sourced = {};
     size_t count;
     const struct node_label *all = node_labels_list(&c->catalog, name, n == NULL ? NULL : n->claims,
                                                     n == NULL ? 0 : n->claims_count, &a, &count);
@@ -422,7 +422,7 @@ enum { VERSIONS_MAX = 16 };
 static size_t pythons_list(const struct core *c, const char *out[VERSIONS_MAX])
 {
     const char *versions[VERSIONS_MAX];
-    size_t nodes[VERSIONS_MAX] = {0}, count = 0;
+    size_t nodes[VERSIONS_MAX] = {}, count = 0;
     for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
         size_t i = 0;
         while (i < count && strcmp(versions[i], n->python) != 0) {

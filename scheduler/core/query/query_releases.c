@@ -30,7 +30,7 @@ static void put_figures(struct table *t, const struct function_state *f,
     static const char *const keys[RELEASE_SIDES][5] = {
         {"calls", "failures", "p50_us", "p99_us", "instances"},
         {"old_calls", "old_failures", "old_p50_us", "old_p99_us", "old_instances"}};
-    struct release_figures seen[RELEASE_SIDES] = {{0}};
+    struct release_figures seen[RELEASE_SIDES] = {};
     if (f != NULL && f->release != NULL) {
         release_run_figures(f->release, seen);
     }

@@ -18,7 +18,7 @@ void put_hold_ending(const struct core *c, struct table *t, const struct instanc
 static void choices_put(const struct core *c, struct table *t, const struct job *j)
 {
     const bool own = c->gate.asker != NULL && invocation_is_own(c, c->gate.asker, j);
-    struct arena a = {0};
+    struct arena a = {};
     struct state_job content;
     jobs_content(&c->catalog.jobs, j, &a, &content);
     put_bool(t, "own", own);
@@ -47,7 +47,7 @@ static void sandbox_row(const struct core *c, struct table *t, const struct job 
     put(t, "sandbox", VALUE_TEXT, hold_kind_name(j->function->hold));
     put(t, "state", VALUE_TEXT, i != NULL ? "running" : j->has_held ? "ending" : "waiting");
     put_number(t, "created_ms", j->created_ms);
-    put_id_or_none(t, "instance", i != NULL ? i->id : (struct id128){0}, INSTANCE_PREFIX);
+    put_id_or_none(t, "instance", i != NULL ? i->id : (struct id128){}, INSTANCE_PREFIX);
     put(t, "node", VALUE_TEXT, i != NULL ? i->node->name : "");
     put_number(t, "memory_bytes", i != NULL ? i->usage.memory_bytes : 0);
     choices_put(c, t, j);

@@ -42,7 +42,7 @@ struct status ask_caches(const struct core *c, const struct query *q, struct tab
 {
     (void)msg;
     struct cache_user *users = NULL;
-    struct arena a = {0};
+    struct arena a = {};
     for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
         for (size_t k = 0; k < n->volumes.caches_count; k++) {
             const struct cache_report *cache = &n->volumes.caches[k];

@@ -58,7 +58,7 @@ static int64_t instances_held(const struct function_state *f)
 void awaited_follow(struct core *c, struct core_time now, struct function_state *f)
 {
     if (f->current == NULL || now.mono_us >= f->awaited.until_us) {
-        f->awaited = (struct awaited){0};
+        f->awaited = (struct awaited){};
     }
     const bool inherits =
         f->awaited.most.priority > f->own_priority && instances_held(f) <= instances_needed(f);

@@ -60,7 +60,7 @@ void crash_loop_ended(struct core_time now, const struct instance *i, enum statu
     bool crashed = !stopped && !is_stable(now, i);
     bool late = i->created_us > loop->last_us + seconds_us(delay_s(loop) + QUIET_S);
     uint32_t before = crashed && !late && goes_on(now, i->function) ? loop->crashes : 0;
-    *loop = crashed ? (struct crash_loop){before + 1, now.mono_us} : (struct crash_loop){0};
+    *loop = crashed ? (struct crash_loop){before + 1, now.mono_us} : (struct crash_loop){};
 }
 
 bool crash_loop_backs_off(const struct core *c, struct core_time now,

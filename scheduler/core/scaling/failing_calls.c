@@ -60,7 +60,7 @@ static struct failing_minutes minutes_at(struct core_time now, struct failing_mi
     }
     if (age_us >= 2 * (uint64_t)MINUTE_US || m.failed < FAILURES_MIN ||
         MINUTE_ONE_IN * (uint64_t)m.failed < m.count) {
-        return (struct failing_minutes){0};
+        return (struct failing_minutes){};
     }
     return (struct failing_minutes){.since_us = m.since_us + MINUTE_US,
                                     .last_count = m.count,
@@ -94,7 +94,7 @@ static void result_note(struct core_time now, struct failing_calls *k, bool fail
     if (k->raised && has_recovered(k)) {
         k->raised = false;
         /* Many successes in a row end an outage. Otherwise a share of the calls still fails. */
-        k->minutes = streak(~k->recent) >= SUCCESSES_MIN ? (struct failing_minutes){0} : k->minutes;
+        k->minutes = streak(~k->recent) >= SUCCESSES_MIN ? (struct failing_minutes){} : k->minutes;
         k->recent = 0;
         k->recent_count = SUCCESSES_MIN;
     }
@@ -133,7 +133,7 @@ void failing_calls_changed(struct function_state *f)
     const bool blamed = !digest_is_zero(&k->before.revision) && is_worse(&k->current, &k->before);
     const struct call_results before = blamed ? k->before : k->current;
     *k = f->current == NULL
-             ? (struct failing_calls){0}
+             ? (struct failing_calls){}
              : (struct failing_calls){.current.revision = f->current->id, .before = before};
 }
 

@@ -28,7 +28,7 @@ struct resources revision_request(const struct revision_state *s)
 
 struct resources function_request(const struct function_state *f)
 {
-    return f->current == NULL ? (struct resources){0} : revision_request(f->next);
+    return f->current == NULL ? (struct resources){} : revision_request(f->next);
 }
 
 struct resources instance_resources(const struct instance *i)
@@ -72,7 +72,7 @@ static struct resources on_common_nodes(const struct function_state *f, struct r
 {
     r = resources_add(r, f->share.on_own_nodes, -1);
     const bool none = r.instances <= 0 || r.memory_bytes < 0 || r.gpu_millis < 0;
-    return none && f->share.on_own_nodes.instances > 0 ? (struct resources){0} : r;
+    return none && f->share.on_own_nodes.instances > 0 ? (struct resources){} : r;
 }
 
 static struct share_parts parts_of(const struct core *c, const struct function_state *f,
@@ -83,7 +83,7 @@ static struct share_parts parts_of(const struct core *c, const struct function_s
     const int64_t one = share_of(c, function_request(f), kind);
     const int64_t base = smaller(held, one * base_count(f));
     if (held == 0) {
-        return (struct share_parts){0};
+        return (struct share_parts){};
     }
     /* An earlier revision's instances may be far larger. They must not count as millions. */
     int64_t step = one > 0 ? one : 1;
@@ -109,7 +109,7 @@ static void parts_set(struct function_state *f, enum share_kind kind, struct sha
 static void parts_update(const struct core *c, struct function_state *f)
 {
     for (enum share_kind kind = 0; kind < SHARE_KINDS && f->share.priority != f->priority; kind++) {
-        parts_set(f, kind, (struct share_parts){0});
+        parts_set(f, kind, (struct share_parts){});
     }
     f->share.priority = f->priority;
     for (enum share_kind kind = 0; kind < SHARE_KINDS; kind++) {
@@ -315,7 +315,7 @@ bool fair_share_precedes(const struct core *c, const struct function_state *f,
 static void check_function(const struct core *c, const struct function_state *f,
                            struct resources total[HOLDINGS])
 {
-    struct resources held[HOLDINGS] = {{0}};
+    struct resources held[HOLDINGS] = {};
     for (const struct instance *i = f->instances; i != NULL; i = i->next) {
         CHECK(i->holding == holding_of(i));
         holdings_add(held, i, 1);
@@ -338,12 +338,12 @@ static void check_sums(const struct namespace_state *n, uint32_t priority, enum 
         return;
     }
     const int64_t level = n->functions == NULL ? 0 : n->functions->share.parts[kind].surplus;
-    struct share_sums sums = {0};
+    struct share_sums sums = {};
     int64_t surplus = 0, through = 0;
     for (const struct function_state *f = n->functions; f != NULL; f = f->space_next) {
         const struct share_parts parts = f->share.parts[kind];
         if (f->share.priority == priority) {
-            share_sums_change(&sums, (struct share_parts){0},
+            share_sums_change(&sums, (struct share_parts){},
                               (struct share_parts){.first = parts.first, .base = parts.base});
             surplus += parts.surplus;
             through += share_parts_through(parts, level);
@@ -357,7 +357,7 @@ static void check_sums(const struct namespace_state *n, uint32_t priority, enum 
 void fair_share_check(const struct core *c)
 {
     for (const struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
-        struct resources total[HOLDINGS] = {{0}};
+        struct resources total[HOLDINGS] = {};
         for (const struct function_state *f = n->functions; f != NULL; f = f->space_next) {
             check_function(c, f, total);
         }

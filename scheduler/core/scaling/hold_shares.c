@@ -70,10 +70,10 @@ static void unusable_add(const struct function_state *f, const struct node *n, b
 /* Returns the capacity that f can use, and sets `unusable` in each namespace. */
 static struct resources nodes_survey(struct core *c, const struct function_state *f)
 {
-    struct resources all = {0};
+    struct resources all = {};
     uint64_t instances = 0;
     for (struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
-        n->unusable = (struct resources){0};
+        n->unusable = (struct resources){};
     }
     for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
         const bool usable = is_usable(f, n);

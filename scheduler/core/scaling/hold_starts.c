@@ -133,7 +133,7 @@ bool hold_starts_choose(struct core *c, struct core_time now, struct function_st
     if (f->base != NULL && (j != NULL ? hold_starts_side(c, f, j) : f->side) != f->next) {
         return false;
     }
-    const struct id128 next = j != NULL && j->has_options ? j->id : (struct id128){0};
+    const struct id128 next = j != NULL && j->has_options ? j->id : (struct id128){};
     if (id_compare(next, f->next_hold) != 0) {
         f->next_hold = next;
         function_group_ask(c, f);
@@ -206,7 +206,7 @@ struct instance *hold_starts_find_plain(const struct function_state *f)
 
 void hold_starts_ready(struct core *c, const struct instance *i)
 {
-    struct arena a = {0};
+    struct arena a = {};
     const struct function_spec spec = {.name = i->function->name,
                                        .image = hold_choice_of(c, i->dedicated, &a).options.image};
     if (spec.image != NULL) {

@@ -74,7 +74,7 @@ void holders_explain(const struct core *c, const struct function_state *f, bool 
         (void)snprintf(out + used, HOLDERS_TEXT_BYTES - used, "%s%s, with priority %u, holds %s",
                        k == 0 ? "" : "; ", top[k]->name, top[k]->priority, held);
     }
-    struct resources others = {0};
+    struct resources others = {};
     for (const struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
         const struct resources total = holdings_total(n->share.held);
         others = resources_add(others, total, n != f->space && is_in_the_way(f, total));

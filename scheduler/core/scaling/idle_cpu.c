@@ -113,7 +113,7 @@ static bool is_last_of_minimum(const struct instance *i)
 static void evict_last(struct core *c, struct core_time now, const struct node *n)
 {
     struct instance *last = NULL;
-    struct rank last_rank = {0};
+    struct rank last_rank = {};
     for (struct instance *i = n->instances; i != NULL; i = i->node_next) {
         if (!works_and_stays(i)) {
             continue;

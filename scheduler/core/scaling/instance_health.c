@@ -219,7 +219,7 @@ void instance_health_note(struct core *c, struct core_time now, const struct att
         restore_health_note_success(c, now, i, a->sent_us);
         if (i->health.failures > 0) {
             i->health.failures = 0;
-            i->health.last_job = (struct id128){0};
+            i->health.last_job = (struct id128){};
             i->health.last_us = i->health.probe != 0 ? i->health.last_us : 0;
             recovery_note(c, now, i);
         }

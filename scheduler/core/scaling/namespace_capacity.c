@@ -36,7 +36,7 @@ static struct namespace_capacity describe(const struct core *c, const char *spac
                                           const struct namespace_state *n, uint64_t weights)
 {
     const struct quota q = quota_read(&c->catalog, space);
-    const struct resources held = n == NULL ? (struct resources){0} : holdings_total(n->share.held);
+    const struct resources held = n == NULL ? (struct resources){} : holdings_total(n->share.held);
     const struct fleet_totals all = fleet_totals(c->fleet);
     struct namespace_capacity out = {
         .name = space,

@@ -220,7 +220,7 @@ static void quota_note(struct core *c, struct core_time now, struct function_sta
     if (news || !f->obstacles.quota) {
         decisions_of(c, now, ABOUT(.function = f->name), "an instance waits: %s", f->pending_why);
     }
-    const struct resources none[HOLDINGS] = {{0}};
+    const struct resources none[HOLDINGS] = {};
     f->obstacles = (struct obstacles){
         .never = f->pending_for_good, .quota = true, .gpus = quota_exceeded(f, none) == QUOTA_GPUS};
 }

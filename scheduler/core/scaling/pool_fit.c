@@ -126,7 +126,7 @@ void pool_list_init(struct pool_list *l, const struct core *c)
 uint64_t pool_list_taking(const struct pool_list *l, const struct core *c,
                           const struct function_state *f)
 {
-    uint64_t tiers[TIER_NONE + 1] = {0};
+    uint64_t tiers[TIER_NONE + 1] = {};
     for (uint32_t k = 0; k < l->count; k++) {
         tiers[tier_of_pool(c, l->pools[k], f)] |= UINT64_C(1) << k;
     }

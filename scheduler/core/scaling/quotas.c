@@ -97,7 +97,7 @@ static struct resources reserved_against(const struct function_state *f)
     const bool binds = s->granted && s->holder != f &&
                        s->holder->priority >= awaited_start_priority(f) &&
                        !scope_quota_admits(s, f);
-    return binds ? function_request(s->holder) : (struct resources){0};
+    return binds ? function_request(s->holder) : (struct resources){};
 }
 
 static struct resources less_lent(struct resources r)
@@ -126,7 +126,7 @@ static bool may_surge(const struct function_state *f)
  * rolling update. They may exceed the quota, so they must not keep out the first instance of f. */
 static struct resources extra_of_callers(const struct function_state *f)
 {
-    struct resources extra = {0};
+    struct resources extra = {};
     if (f->space->share.held[HOLDING_LEAVING].instances == 0) {
         return extra;
     }
@@ -293,7 +293,7 @@ static int64_t above_min(const struct function_state *f)
 static struct function_state *last_function(const struct core *c, const struct namespace_state *n)
 {
     struct function_state *last = NULL;
-    struct rank last_rank = {0};
+    struct rank last_rank = {};
     for (struct function_state *f = n->functions; f != NULL; f = f->space_next) {
         const struct resources held = f->share.held[HOLDING_STAYING];
         const enum quota_resource r = excess_of(n, held);

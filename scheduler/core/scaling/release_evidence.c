@@ -40,7 +40,7 @@ static void stratum_close(struct release_evidence *e, struct release_counts *str
     for (enum release_outcome bad = RELEASE_FAILURE; bad <= RELEASE_UNFINISHED; bad++) {
         stratum_sum(e, &e->closed[bad - 1], stratum, bad);
     }
-    *stratum = (struct release_counts){0};
+    *stratum = (struct release_counts){};
 }
 
 static void counts_add(struct release_counts *counts, bool canary, enum release_outcome outcome)
@@ -98,7 +98,7 @@ void release_evidence_step(struct release_evidence *e)
 {
     stratum_close(e, &e->recent);
     stratum_close(e, &e->late);
-    e->step = (struct release_counts){0};
+    e->step = (struct release_counts){};
 }
 
 struct release_table release_evidence_table(const struct release_evidence *e,

@@ -251,7 +251,7 @@ static void move_propose(struct core *c, struct core_time now, struct release_gr
                          struct command_release_move m)
 {
     const struct state_release *r = release_group_record(g);
-    struct arena a = {0};
+    struct arena a = {};
     m.name = g->members->name;
     m.id = r->id;
     m.moves = r->moves;

@@ -57,7 +57,7 @@ static void state_tell(struct core *c, struct core_time now, const struct functi
 /* A deploy during a rollback begins the release again, and most members keep their records. */
 static void results_forget(struct release_run *run)
 {
-    run->evidence = (struct release_evidence){0};
+    run->evidence = (struct release_evidence){};
     memset(run->durations, 0, sizeof run->durations);
     memset(run->losses, 0, sizeof run->losses);
     run->old_roots = run->error_ms = 0;
@@ -83,7 +83,7 @@ static void step_begin(struct core *c, struct core_time now, struct function_sta
         g->step_us = now.mono_us;
         g->worse = g->old_is_closed = false;
         if (is_anew) {
-            g->roots = (struct release_evidence){0};
+            g->roots = (struct release_evidence){};
             memset(g->rejected, 0, sizeof g->rejected);
         }
         release_evidence_step(&g->roots);
@@ -123,7 +123,7 @@ void release_run_follow(struct core *c, struct core_time now, struct function_st
         release_run_close(f);
     }
     if (f->canary == NULL) {
-        quota_surge_set(c, f, (struct resources){0});
+        quota_surge_set(c, f, (struct resources){});
     }
 }
 

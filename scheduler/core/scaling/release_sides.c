@@ -113,7 +113,7 @@ struct release_tag release_tag_of_child(const struct core *c, const struct funct
 struct release_tag release_tag_of_job(const struct core *c, const struct job *j)
 {
     return j->child == NULL
-               ? (struct release_tag){0}
+               ? (struct release_tag){}
                : release_tag_of_child(c, j->function->state, j->child->family->function.text,
                                       j->child->detached, j->child->tag);
 }

@@ -173,7 +173,7 @@ static void surge_update(struct core *c, struct core_time now, struct function_s
     f->release->may_surge = durable_wall_ms(c, now) < f->release->began_ms + SURGE_MS_MAX &&
                             revision_state_staying(f->side) > 0;
     const bool surges = f->release->may_surge && revision_state_staying(f->canary) > 0;
-    quota_surge_set(c, f, surges ? revision_request(f->canary) : (struct resources){0});
+    quota_surge_set(c, f, surges ? revision_request(f->canary) : (struct resources){});
 }
 
 void release_starts_choose(struct core *c, struct core_time now, struct function_state *f)

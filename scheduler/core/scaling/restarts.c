@@ -74,7 +74,7 @@ void restart_follow(struct core_time now, struct function_state *f,
 {
     struct restart *r = &f->restart;
     if (known == NULL || known->restarted_ms < r->began_ms) {
-        *r = (struct restart){0}; /* Another function has the name. */
+        *r = (struct restart){}; /* Another function has the name. */
     }
     if (known != NULL) {
         r->since_us = known->restarted_ms == r->began_ms ? r->since_us : now.mono_us;
@@ -106,7 +106,7 @@ void restart_applied(struct core *c, struct core_time now, const struct command 
         start_allowed(f->canary);
     }
     f->trial.failed_count = 0;
-    f->side->crash_loop = (struct crash_loop){0};
+    f->side->crash_loop = (struct crash_loop){};
     f->replacing = false;
     if (may_have_snapshots(catalog_function_find(&c->catalog, f->name))) {
         for (struct node *n = c->nodes; n != NULL; n = n->hh.next) {

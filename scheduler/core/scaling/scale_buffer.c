@@ -28,7 +28,7 @@ void scale_buffer_note(struct core *c, struct core_time now, struct function_sta
     const struct busy_peak busy = {(f->slots + concurrency - 1) / concurrency, now.mono_us};
     if (busy.instances >= b->peak.instances) {
         b->peak = busy;
-        b->next = (struct busy_peak){0};
+        b->next = (struct busy_peak){};
     } else if (busy.instances >= b->next.instances) {
         b->next = busy;
     }
@@ -60,7 +60,7 @@ static void load_follow(struct core *c, struct core_time now, struct function_st
 {
     const struct function_spec *spec = f->current == NULL ? NULL : &f->current->spec;
     if (spec == NULL || function_packs(spec) || spec->concurrency + spec->web_connections <= 1) {
-        f->load = (struct load_target){0};
+        f->load = (struct load_target){};
         return;
     }
     if (load_target_is_active(&f->load) && !f->load.is_due &&
@@ -108,7 +108,7 @@ void scale_buffer_round(struct core *c, struct core_time now, struct function_st
     }
     if (now.mono_us - b->peak.at_us >= f->current->spec.idle_ms * 1000) {
         b->peak = b->next;
-        b->next = (struct busy_peak){0};
+        b->next = (struct busy_peak){};
     }
     scale_buffer_note(c, now, f);
 }

@@ -102,17 +102,17 @@ void start_order_send(struct core *c, struct instance *i, struct text *gpus)
 {
     const struct catalog_revision *r = i->side->revision;
     struct function_spec spec = spec_to_start(i);
-    struct arena a = {0};
+    struct arena a = {};
     const struct hold_choice choice = hold_choice_of(c, i->dedicated, &a);
     hold_choice_apply(&choice, &a, &spec);
     struct image_spec workdir =
-        choice.workdir != NULL ? choice.workdir->spec : (struct image_spec){0};
+        choice.workdir != NULL ? choice.workdir->spec : (struct image_spec){};
     struct pair sources[SNAPSHOT_SOURCES_MAX], image_source;
     struct secret_value secrets[MANIFEST_SECRETS_MAX];
     const struct catalog_image *image =
         images_find_pinned(&c->catalog.images, spec.name, spec.image);
-    struct image_spec layers[LAYERS_MAX] = {0};
-    struct pair layer_sources[LAYERS_MAX] = {0};
+    struct image_spec layers[LAYERS_MAX] = {};
+    struct pair layer_sources[LAYERS_MAX] = {};
     const size_t layers_count = spec.layers_count < LAYERS_MAX ? spec.layers_count : LAYERS_MAX;
     for (size_t k = 0; k < layers_count; k++) {
         const char *pin = spec.layers[k].value;
@@ -137,10 +137,10 @@ void start_order_send(struct core *c, struct instance *i, struct text *gpus)
                   .journal = log_export_applies(&c->catalog, &spec),
                   .disk_shared = namespaces_are_shared(c),
                   .restarted_ms = i->restarted_ms,
-                  .image_lists = image == NULL ? (struct bytes){0} : image->spec.lists,
+                  .image_lists = image == NULL ? (struct bytes){} : image->spec.lists,
                   .image_bytes = image == NULL ? 0 : image->spec.bytes,
                   .image_content_lists =
-                      image == NULL ? (struct bytes){0} : image->spec.content_lists,
+                      image == NULL ? (struct bytes){} : image->spec.content_lists,
                   .image_content_chunks = image == NULL ? 0 : image->spec.content_chunks,
                   .image_env = image == NULL ? NULL : image->spec.env,
                   .image_env_count = image == NULL ? 0 : image->spec.env_count,
@@ -177,7 +177,7 @@ void start_order_prefetch(struct core *c, struct node *n, const struct catalog_r
 {
     const struct function_spec *spec = &r->spec;
     struct image_spec files[SPEC_IMAGES_MAX];
-    struct pair sources[SPEC_IMAGES_MAX] = {0};
+    struct pair sources[SPEC_IMAGES_MAX] = {};
     size_t count = 0;
     const struct catalog_image *root =
         images_find_pinned(&c->catalog.images, spec->name, spec->image);

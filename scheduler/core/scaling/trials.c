@@ -51,7 +51,7 @@ void trial_begin(struct core *c, struct function_state *f)
     const struct catalog_revision *replaced = k == NULL ? NULL : revision_history_replaced(k);
     f->trial = (struct trial){.latest = f->side->id};
     f->trial_start = (struct trial_start){.state = TRIAL_START_NONE, .inherited = true};
-    f->eviction = (struct eviction_wait){0};
+    f->eviction = (struct eviction_wait){};
     if (replaced != NULL) {
         f->trial.replaced = replaced->id;
     }
@@ -63,8 +63,8 @@ void trial_changed(struct core *c, struct function_state *f)
 {
     struct trial *t = &f->trial;
     if (f->current == NULL) {
-        *t = (struct trial){0}; /* Another function may get the name. */
-        f->eviction = (struct eviction_wait){0};
+        *t = (struct trial){}; /* Another function may get the name. */
+        f->eviction = (struct eviction_wait){};
     }
     if (digest_compare(&t->latest, &f->side->id) != 0) {
         t->replaced = t->latest;

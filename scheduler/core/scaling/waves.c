@@ -49,7 +49,7 @@ void wave_leave(struct instance *i)
 {
     if (i->wave.cost != 0) {
         DL_DELETE2(i->node->wave, i, wave.prev, wave.next);
-        i->wave = (struct wave_entry){0};
+        i->wave = (struct wave_entry){};
     }
 }
 

@@ -347,7 +347,7 @@ void series_read(const struct series *s, const struct series_reader *r)
 
 static struct status tier_encode_percentiles(const struct series_bytes *t, struct buffer *out)
 {
-    struct buffer steps = {0};
+    struct buffer steps = {};
     struct series_step step;
     struct status s = status_ok();
     for (struct reader r = tier_reader(t); status_is_ok(s) && step_take(&r, &step);) {
@@ -395,7 +395,7 @@ static struct status tier_decode(struct series_bytes *t, uint32_t steps, struct 
 
 struct status series_decode(struct series *s, struct bytes encoded)
 {
-    struct series made = {0};
+    struct series made = {};
     struct reader r = reader_of(encoded);
     struct status status = status_ok();
     for (unsigned k = 0; k < SERIES_TIERS && status_is_ok(status); k++) {

@@ -38,8 +38,8 @@ static struct audit_have owed_read(const struct audit_files *a, struct arena *ar
 
 static bool owed_append(struct audit_files *a, const struct audit_entry *e)
 {
-    struct arena arena = {0};
-    struct buffer encoded = {0};
+    struct arena arena = {};
+    struct buffer encoded = {};
     const struct audit_have before = owed_read(a, &arena);
     size_t count = before.counts_count;
     struct audit_entry *all =
@@ -119,7 +119,7 @@ void audit_owed_load(struct audit_files *a)
     if (fd >= 0 && !file_read_all(fd, OWED_BYTES_MAX, &a->owed)) {
         a->owed.size = 0;
     }
-    struct arena arena = {0};
+    struct arena arena = {};
     if (owed_read(a, &arena).counts_count == 0) {
         LOG_ERROR("audit records that waited for a leader cannot be read", LOG_STR("path", path));
         buffer_close(&a->owed);
@@ -132,7 +132,7 @@ void audit_owed_hand(struct audit_files *a, struct session *leader)
     if (a->owed.size == 0) {
         return;
     }
-    struct arena arena = {0};
+    struct arena arena = {};
     struct message m = {.type = MESSAGE_AUDIT_HAVE, .audit_have = owed_read(a, &arena)};
     m.audit_have.stored = audit_files_stored(a);
     if (leader == NULL) {

@@ -50,7 +50,7 @@ static void answer(struct audit_files *a, const struct audit_reader *r, const st
         }
         return;
     }
-    struct buffer head = {0};
+    struct buffer head = {};
     struct errmsg msg = {.text = ""};
     bool ends = !r->member && last == audit_files_chain(a)->number;
     struct status s = ends ? audit_leader_sign(a, true, &head, &msg) : status_ok();
@@ -160,7 +160,7 @@ static struct piece newest_piece(const struct audit_files *a, const struct audit
 
 static void answer_at_once(struct audit_files *a, const struct audit_reader *r, struct piece p)
 {
-    static const struct buffer none = {0};
+    static const struct buffer none = {};
     if (p.segment != NULL) {
         answer(a, r, &p.segment->lines, p.segment->span.last);
     } else if (r->member) {

@@ -240,8 +240,8 @@ struct status audit_shelf_scan(const char *folder, struct audit_shelf *out, stru
 static struct status cipher(struct keyring *ring, const struct audit_file *f, bool seals,
                             struct bytes from, struct buffer *out)
 {
-    AUTO_SEAL_KEY struct seal_key data_key = {{0}};
-    AUTO_SEAL_KEY struct seal_key key = {{0}};
+    AUTO_SEAL_KEY struct seal_key data_key = {};
+    AUTO_SEAL_KEY struct seal_key key = {};
     if (ring == NULL || !status_is_ok(keyring_find(ring, KEYRING_FIRST, &data_key))) {
         return status_of(STATUS_DENIED);
     }
@@ -270,7 +270,7 @@ struct status audit_file_write(const char *folder, struct keyring *ring, const s
                                struct bytes lines, struct errmsg *msg)
 {
     char path[PATH_MAX];
-    struct buffer content = {0};
+    struct buffer content = {};
     path_of(folder, f, path);
     struct status s = content_make(ring, f, lines, &content);
     s = status_is_ok(s) ? file_replace(path, 0600, bytes_of(content.data, content.size), msg)
@@ -320,7 +320,7 @@ struct status audit_file_read(const char *folder, struct keyring *ring, const st
                               struct buffer *lines, struct errmsg *msg)
 {
     char path[PATH_MAX], damaged[PATH_MAX + sizeof ".damaged"];
-    struct buffer content = {0};
+    struct buffer content = {};
     path_of(folder, f, path);
     struct status s = content_read(path, &content, msg);
     if (status_is_ok(s)) {

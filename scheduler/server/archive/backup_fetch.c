@@ -33,7 +33,7 @@ static void fetching_free(struct fetching *f)
 static struct status objects_pass(struct fetching *f, struct target *t, struct backup_sink sink)
 {
     struct backup_objects table = {.count = 0};
-    struct buffer object = {0};
+    struct buffer object = {};
     struct status s = object_store_table(t, f->entry.name, &table, &f->msg);
     for (size_t i = f->first_object; i < table.count && status_is_ok(s); i++) {
         object.size = 0;

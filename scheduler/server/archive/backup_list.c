@@ -44,7 +44,7 @@ static void on_thread(void *data)
 
 static void records_send(const struct backup_listing *l, struct session *to)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct record *rows = arena_zalloc(&a, l->list.count + 1, sizeof *rows);
     size_t count = 0;
     for (; rows != NULL && count < l->list.count; count++) {

@@ -388,7 +388,7 @@ static void report(struct server *s)
     memcpy(r.old_versions, b->versions.problem, sizeof r.old_versions);
     core_backups_report(s->core, now, &r);
     const struct backup_times t =
-        core_is_leader(s->core) ? core_backup_times(s->core, now) : (struct backup_times){0};
+        core_is_leader(s->core) ? core_backup_times(s->core, now) : (struct backup_times){};
     b->last_s = t.last_ms / 1000;
     b->deadline_s = t.deadline_ms / 1000;
 }

@@ -85,7 +85,7 @@ static uint64_t saved_as(uint32_t key_id)
 static struct status message_take(struct log_store *store, const char *name, struct bytes encoded,
                                   uint32_t key_id)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct message m;
     struct id128 instance;
     TRY(id_parse(name, INSTANCE_PREFIX, &instance, NULL));
@@ -114,7 +114,7 @@ static struct status content_take(const struct log_files *f, const char *name, s
     if (form == FORM_PLAIN) {
         return message_take(f->server->log_store, name, text, 0);
     }
-    struct buffer opened = {0};
+    struct buffer opened = {};
     struct status s = cipher_run(f->ring, seal_key_id(text), false, text, &opened);
     if (status_is_ok(s)) {
         s = message_take(f->server->log_store, name, bytes_of(opened.data, opened.size),
@@ -127,7 +127,7 @@ static struct status content_take(const struct log_files *f, const char *name, s
 static bool file_load(const struct log_files *f, int folder, const char *name)
 {
     AUTO_CLOSE int fd = openat(folder, name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
-    struct buffer content = {0};
+    struct buffer content = {};
     const bool loaded = fd >= 0 && file_read_all(fd, FILE_BYTES_MAX, &content) &&
                         status_is_ok(content_take(f, name, bytes_of(content.data, content.size)));
     buffer_close(&content);
@@ -138,9 +138,9 @@ static bool file_load(const struct log_files *f, int folder, const char *name)
 static struct status file_store(struct log_files *f, int folder, const char *name,
                                 struct bytes text)
 {
-    AUTO_DRAFT struct file_draft draft = {0};
+    AUTO_DRAFT struct file_draft draft = {};
     const struct scheduler_config *config = f->server->config;
-    struct buffer content = {0};
+    struct buffer content = {};
     TRY(disk_floor_check(config->data, config->free_bytes_min, text.size, &f->msg));
     TRY(buffer_put_u8(&content, f->ring != NULL ? FORM_SEALED : FORM_PLAIN));
     struct status s = f->ring != NULL ? cipher_run(f->ring, f->key_id, true, text, &content)

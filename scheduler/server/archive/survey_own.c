@@ -223,7 +223,7 @@ static void payloads_read(struct survey_own *o)
 {
     struct finding *f = &o->findings[SURVEY_PAYLOADS];
     struct errmsg msg = {.text = ""};
-    struct buffer plain = {0};
+    struct buffer plain = {};
     char path[PATH_BYTES];
     payloads_path(o, path);
     if (!status_is_ok(payload_store_each(o->store, payload_look, o, &msg))) {

@@ -31,7 +31,7 @@ static void send_as_is(struct server *s, struct session *to, const struct messag
 void session_send_builder(struct server *s, struct session *to, struct id128 instance,
                           const struct message *m)
 {
-    struct buffer inner = {0};
+    struct buffer inner = {};
     if (status_is_ok(message_encode(m, &inner))) {
         send_as_is(s, to,
                    &(struct message){.type = MESSAGE_BUILDER_MESSAGE,
@@ -95,7 +95,7 @@ void session_who(const struct session *p, char out[2 * NAME_BYTES_MAX])
 void session_hello(struct server *s, struct session *p, uint64_t outside_index, struct bytes keys)
 {
     const struct chunk_census chunks =
-        p->who.role == ROLE_SCHEDULER ? chunk_store_census(s->chunks) : (struct chunk_census){0};
+        p->who.role == ROLE_SCHEDULER ? chunk_store_census(s->chunks) : (struct chunk_census){};
     const uint64_t machine = p->who.role == ROLE_SCHEDULER ? own_machine_id() : 0;
     const struct message m = {.type = MESSAGE_HELLO,
                               .hello = {.version_min = version_own.min,

@@ -41,7 +41,7 @@ static struct status request_serve(struct server *s, struct lane *l, struct buff
 
 static void serve(void *data, struct lane *l)
 {
-    struct buffer chunk = {0};
+    struct buffer chunk = {};
     struct status s = status_ok();
     while (status_is_ok(s)) {
         s = request_serve(data, l, &chunk);

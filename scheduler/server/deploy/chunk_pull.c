@@ -254,7 +254,7 @@ static void on_thread(void *data)
 
 static void damaged_remove(struct server *s, const struct digests *damaged)
 {
-    struct buffer list = {0};
+    struct buffer list = {};
     for (size_t i = 0; i < damaged->count; i++) {
         (void)!status_is_ok(chunk_store_get(s->chunks, &damaged->items[i], &list, NULL));
     }

@@ -51,7 +51,7 @@ static struct status image_add(struct chunk_sweep *w, const struct chunk_owner *
                                struct digests *out)
 {
     const struct image_lists lists = image_spec_stored(o->image);
-    struct buffer list = {0};
+    struct buffer list = {};
     struct image_map map;
     TRY(image_list_digests(o->image, out));
     TRY(image_map_open(&map, &lists));
@@ -104,7 +104,7 @@ static struct status owners_add(struct chunk_sweep *w)
  * that the catalog has gained since. A miss makes the scheduler fetch it again. */
 static void removed_check(struct chunk_sweep *w)
 {
-    struct buffer chunk = {0};
+    struct buffer chunk = {};
     for (size_t i = 0; i < w->unnamed.count; i++) {
         const struct digest *d = &w->unnamed.items[i];
         if (digests_find(&w->named, d) != NULL && !chunk_store_has(w->chunks, d)) {

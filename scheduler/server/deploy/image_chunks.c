@@ -10,7 +10,7 @@
 static struct status lists_take(const struct chunk_store *chunks, struct bytes digests,
                                 struct image_map *m, struct digest *last, struct errmsg *msg)
 {
-    struct buffer list = {0};
+    struct buffer list = {};
     struct status s = status_ok();
     bool fit = true;
     for (uint32_t i = 0; i < image_map_lists(m) && fit; i++) {
@@ -45,7 +45,7 @@ static struct status failure_report(struct chunk_store *chunks, struct status s,
                                     const struct digest *last, struct errmsg *msg)
 {
     if (s.code == STATUS_NOT_FOUND || s.code == STATUS_CORRUPT) {
-        struct buffer list = {0};
+        struct buffer list = {};
         (void)!status_is_ok(chunk_store_get(chunks, last, &list, msg));
         buffer_close(&list);
     }
@@ -85,7 +85,7 @@ static struct status digests_read(const struct chunk_store *chunks, const struct
 struct status image_digests(struct chunk_store *chunks, const struct image_spec *spec,
                             struct digests *out, struct errmsg *msg)
 {
-    struct digest last = {{0}};
+    struct digest last = {};
     return failure_report(chunks, digests_read(chunks, spec, out, &last, msg), &last, msg);
 }
 

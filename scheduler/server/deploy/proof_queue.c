@@ -33,7 +33,7 @@ static void entry_end(struct proof_queue *q, struct proof_entry *e, struct statu
 /* chunk_store_get removes a damaged chunk, so the client uploads it again. */
 static void damaged_remove(const struct proof_queue *q, const struct proof_entry *e)
 {
-    struct buffer chunk = {0};
+    struct buffer chunk = {};
     (void)!status_is_ok(chunk_store_get(q->chunks, image_proof_chunk(e->proof), &chunk, NULL));
     buffer_close(&chunk);
 }

@@ -167,7 +167,7 @@ static struct status job_get(struct server *s, struct save_plan *plan, struct sa
     }
     if (job == NULL && (job = mem_zalloc(1, sizeof *job)) != NULL) {
         job->plan = *plan;
-        plan->arena = (struct arena){0};
+        plan->arena = (struct arena){};
         DL_APPEND(s->saves, job);
     }
     *out = job;
@@ -177,7 +177,7 @@ static struct status job_get(struct server *s, struct save_plan *plan, struct sa
 void save_jobs_request(struct server *s, struct session *from, const struct message *m)
 {
     struct errmsg msg = {.text = ""};
-    struct save_plan plan = {.arena = {0}};
+    struct save_plan plan = {.arena = {}};
     struct save_job *job = NULL;
     struct status status = core_is_leader(s->core)
                                ? save_plan_make(s->core, from->handle, &m->hold_save, &plan, &msg)

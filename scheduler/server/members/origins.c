@@ -30,7 +30,7 @@ static struct status io_failed(struct errmsg *msg, const char *path)
 struct status origins_read(const char *folder, struct log_origin_record *out, struct errmsg *msg)
 {
     char path[PATH_BYTES], line[CLUSTER_ID_LINE_BYTES] = "";
-    uint64_t numbers[NUMBERS] = {0};
+    uint64_t numbers[NUMBERS] = {};
     struct cluster_id cluster = {.kind = CLUSTER_ID_NONE};
     path_of(folder, path);
     AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC);

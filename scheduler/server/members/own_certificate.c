@@ -90,7 +90,7 @@ static struct status own_store(struct server *s, struct own *o, struct errmsg *m
 static struct status own_revive(struct server *s, struct errmsg *msg)
 {
     int64_t now = (int64_t)time(NULL);
-    struct own old = {.pair = {.cert_path = s->config->identity.cert}}, fresh = {0};
+    struct own old = {.pair = {.cert_path = s->config->identity.cert}}, fresh = {};
     TRY(pki_read(old.pair.cert_path, false, &old.pair.cert_pem, msg));
     struct status status = own_check(s, &old, msg);
     pki_pair_close(&old.pair);
@@ -172,7 +172,7 @@ void own_certificate_renew(struct server *s)
         return;
     }
     struct errmsg msg = {.text = ""};
-    struct own fresh = {0};
+    struct own fresh = {};
     if (status_is_ok(renew(s, &fresh, &msg))) {
         own_take(s, &fresh);
         LOG_INFO("own certificate renewed");

@@ -62,8 +62,8 @@ static struct status learn(struct seals *k, uint32_t id, const char *wrapped_by,
 static bool learn_wiped(struct seals *k, uint32_t id)
 {
     char path[CONFIG_PATH_BYTES_MAX + 16];
-    struct buffer content = {0};
-    struct arena a = {0};
+    struct buffer content = {};
+    struct arena a = {};
     struct state state = {.keys_count = 0};
     bool learned = false;
     (void)snprintf(path, sizeof path, "%s/keys.wiped", k->data);
@@ -120,7 +120,7 @@ static struct status own_wrap(struct seals *k, uint32_t id, struct arena *a, str
                               struct errmsg *msg)
 {
     AUTO_SEAL_KEY struct seal_key key;
-    struct buffer wrapped = {0};
+    struct buffer wrapped = {};
     TRY(keyring_find(k->ring, id, &key));
     struct status s = cluster_key_wrap(k->cluster, id, &key, &wrapped, msg);
     uint8_t *copy = status_is_ok(s) ? arena_alloc(a, wrapped.size) : NULL;
@@ -152,7 +152,7 @@ static struct status wrapped_keys_encode(struct state *state, struct buffer *out
 static struct status ring_encode(struct seals *k, const struct key_table *as, struct buffer *out,
                                  struct errmsg *msg)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct state state = {.keys = arena_zalloc(&a, KEYRING_KEYS_MAX, sizeof state.keys[0])};
     struct status status = status_of(state.keys == NULL ? STATUS_NOMEM : STATUS_OK);
     for (uint32_t id = keyring_next(k->ring, 0); id != 0 && status_is_ok(status);
@@ -174,7 +174,7 @@ static struct status ring_encode(struct seals *k, const struct key_table *as, st
 
 static struct status file_write(struct server *s, struct errmsg *msg)
 {
-    struct buffer content = {0};
+    struct buffer content = {};
     struct status status = ring_encode(s->seals, NULL, &content, msg);
     if (status_is_ok(status)) {
         char path[CONFIG_PATH_BYTES_MAX + 16];
@@ -203,7 +203,7 @@ static void file_refresh(struct server *s)
 
 static struct status file_use(struct server *s, struct bytes content, struct errmsg *msg)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct state state;
     struct status status = state_decode(content, &a, &state, msg);
     if (status_is_ok(status) && state.keys_count > 0 && s->seals == NULL) {
@@ -225,7 +225,7 @@ static struct status file_use(struct server *s, struct bytes content, struct err
 static struct status file_read(struct server *s, struct errmsg *msg)
 {
     char path[CONFIG_PATH_BYTES_MAX + 16];
-    struct buffer content = {0};
+    struct buffer content = {};
     file_path(s, path);
     if (server_founds(s)) {
         (void)unlink(path); /* of a state that is no longer there: a new cluster has new keys */
@@ -553,7 +553,7 @@ struct status seals_put_key(struct server *s, const char *by, bool reencrypts, c
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     *p = (struct putting){.server = s, .reencrypts = reencrypts, .done = done, .data = data};
-    struct buffer wrapped = {0};
+    struct buffer wrapped = {};
     struct status status = put_wrapped(s, by, &wrapped, p, msg);
     if (!status_is_ok(status)) {
         mem_free(p);
@@ -628,7 +628,7 @@ void seals_applied(struct server *s, const struct command *cmd, struct status ou
 
 static struct status encode_keys(const struct server *s, struct buffer *out)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct state state = {.index = 0};
     struct status status = keys_export(keys_of(s), &a, &state);
     if (status_is_ok(status)) {
@@ -649,7 +649,7 @@ struct status seals_keys(const struct server *s, struct buffer *out)
 
 struct status seals_take_keys(struct server *s, struct bytes keys, struct errmsg *msg)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct state state;
     struct status status = s->seals == NULL
                                ? status_fail(msg, STATUS_UNSUPPORTED,
@@ -693,7 +693,7 @@ struct status seals_encode(struct server *s, const void *pin, struct parts *out)
     if (p->key_id == 0) {
         return core_pin_encode(p->core, out);
     }
-    struct parts plain = {0};
+    struct parts plain = {};
     struct status status = core_pin_encode(p->core, &plain);
     if (status_is_ok(status)) {
         status = snapshot_seal(s->seals->ring, p->key_id, bytes_of(p->keys.data, p->keys.size),
@@ -713,7 +713,7 @@ void seals_unpin(struct server *s, void *pin)
 
 static struct status learn_head(struct server *s, struct bytes wrapped_keys, struct errmsg *msg)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct state state;
     struct status status = state_decode(wrapped_keys, &a, &state, msg);
     if (status_is_ok(status) && s->seals == NULL) {
@@ -732,7 +732,7 @@ static struct status learn_head(struct server *s, struct bytes wrapped_keys, str
 static struct status restore_sealed(struct server *s, struct bytes stored, struct errmsg *msg)
 {
     struct snapshot_head head;
-    struct buffer plain = {0};
+    struct buffer plain = {};
     TRY(snapshot_head_read(stored, &head, msg));
     TRY(learn_head(s, head.wrapped_keys, msg));
     struct status status = snapshot_open(s->seals->ring, &head, &plain, msg);

@@ -122,7 +122,7 @@ static void rewrap_one(struct server *s, struct key_job *j, const struct data_ke
 {
     AUTO_SEAL_KEY struct seal_key key;
     struct errmsg msg = {.text = "the key is not known here"};
-    struct buffer wrapped = {0};
+    struct buffer wrapped = {};
     struct status status = keyring_find(s->seals->ring, k->id, &key);
     if (status_is_ok(status)) {
         status = cluster_key_wrap(s->seals->cluster, k->id, &key, &wrapped, &msg);

@@ -76,7 +76,7 @@ static struct status gather_print(const struct gather *g, struct buffer *out)
 static void gather_end(struct server *s, struct gather *g)
 {
     struct session *client = session_find(s, g->client);
-    struct buffer text = {0};
+    struct buffer text = {};
     struct status printed = gather_print(g, &text);
     const struct message m = {
         .type = MESSAGE_METRICS_TEXT,
@@ -130,7 +130,7 @@ static struct gathered *gather_ask(struct server *s, struct gather *g, const cha
 static void ask_schedulers(struct server *s, struct gather *g)
 {
     struct gathered *own = gather_ask(s, g, s->config->id.text, false, NULL);
-    struct buffer text = {0};
+    struct buffer text = {};
     if (own != NULL && status_is_ok(server_metrics_print(s, &text))) {
         gather_take(g, own, bytes_of(text.data, text.size));
     }

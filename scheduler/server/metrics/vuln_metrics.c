@@ -28,7 +28,7 @@ static struct status print_one(const struct family *f, uint64_t value, struct bu
 static struct status print_findings(const struct catalog *c, uint64_t now_ms, struct buffer *out)
 {
     const struct vuln_deadlines deadlines = vuln_deadlines_of(c);
-    unsigned counts[VULN_CRITICAL + 1][FINDING_STATES] = {{0}};
+    unsigned counts[VULN_CRITICAL + 1][FINDING_STATES] = {};
     for (const struct finding_space *s = c->vulns == NULL ? NULL : c->vulns->spaces; s != NULL;
          s = s->hh.next) {
         for (const struct catalog_finding *f = s->open; f != NULL; f = f->next) {

@@ -569,7 +569,7 @@ void job_free(struct job_table *t, struct job *j)
     job_changed(t, j, JOB_GONE);
     CHECK(j->running == NULL);
     CHECK(j->waiters == NULL);
-    struct arena a = {0};
+    struct arena a = {};
     struct state_job s;
     jobs_content(t, j, &a, &s);
     jobs_payload_unref(t, j->function->space, &s.payload_ref);

@@ -290,7 +290,7 @@ static struct status spawn_without_upload(const struct job_table *t, const struc
                            "too long; upload the input again",
                            s->upload);
     }
-    struct arena a = {0};
+    struct arena a = {};
     struct state_job first;
     jobs_content(t, before, &a, &first);
     const bool same = first.payload_bytes == s->payload_bytes;
@@ -363,7 +363,7 @@ static void drop_input(struct change *c)
     jobs_parts_unref(c->table, c->job->function->space, c->content.payload_parts);
     c->content.payload_parts = bytes_of(NULL, 0);
     c->content.payload = bytes_of(NULL, 0);
-    c->content.payload_ref = (struct digest){{0}};
+    c->content.payload_ref = (struct digest){};
     c->content.trace = trace_context_parent(c->content.trace); /* Only the trace ID is shown. */
 }
 
@@ -503,7 +503,7 @@ bool jobs_failure_may_end(const struct job_table *t, const struct job *j,
                           const struct function_spec *spec, uint64_t time_ms)
 {
     enum { COMMIT_MS = 10000 };
-    struct arena a = {0};
+    struct arena a = {};
     struct state_job s;
     jobs_content(t, j, &a, &s);
     const bool ends = s.failures >= spec->retries_max || s.attempts + 1 >= JOB_ATTEMPTS_MAX ||
@@ -635,7 +635,7 @@ static struct status hold_reopen(struct job_table *t, const struct spawning *w, 
                                  struct errmsg *msg)
 {
     const struct command_spawn *s = w->command;
-    struct arena a = {0};
+    struct arena a = {};
     struct state_job open;
     jobs_content(t, j, &a, &open);
     const char *revision = revision_of(s->options, s->options_count);
@@ -666,7 +666,7 @@ struct status jobs_renew(struct job_table *t, uint64_t time_ms, const struct com
     if (j->function->hold == HOLD_NONE) {
         return status_fail(msg, STATUS_INVALID, "the invocation is not a sandbox");
     }
-    struct arena a = {0};
+    struct arena a = {};
     struct state_job open;
     struct status s = status_ok();
     jobs_content(t, j, &a, &open);
@@ -710,7 +710,7 @@ struct status jobs_cancel(struct job_table *t, uint64_t time_ms,
 static struct status redrive_until(const struct job_table *t, const struct job *j, uint64_t time_ms,
                                    uint64_t *out, struct errmsg *msg)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct state_job s;
     jobs_content(t, j, &a, &s);
     uint64_t gone = gone_ms(t, &s), last = last_ms(t);

@@ -5,7 +5,7 @@
 
 static bool has_name(const struct job_table *t, const struct job *j, const struct hold_labels *of)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct state_job content;
     jobs_content(t, j, &a, &content);
     const bool has = content.labels_count > 0 && strcmp(content.labels->name, of->name) == 0 &&
@@ -49,7 +49,7 @@ struct status jobs_tags_set(struct job_table *t, const struct command_hold_tags 
     if (j->state != INVOCATION_QUEUED) {
         return status_fail(msg, STATUS_CONFLICT, "the sandbox has ended");
     }
-    struct arena a = {0};
+    struct arena a = {};
     struct state_job content;
     jobs_content(t, j, &a, &content);
     struct hold_labels labels = {.application = "", .name = ""};

@@ -112,7 +112,7 @@ static uint32_t version_of(const struct job_table *t)
 
 void slot_put(struct job_table *t, struct job *j, const struct state_job *s)
 {
-    struct buffer bytes = {0};
+    struct buffer bytes = {};
     /* Members that read no more are possible. */
     CHECK(state_job_need(s).version <= version_of(t));
     CHECK(status_is_ok(state_job_encode(s, &bytes))); /* Out of memory ends the process. */
@@ -263,7 +263,7 @@ static struct status content_check(const struct job_table *t, const struct state
 struct status jobs_load(struct job_table *t, struct bytes frame, uint64_t now_ms,
                         struct errmsg *msg)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct state_job s;
     struct status status = state_job_decode(frame, &a, &s, msg);
     if (status_is_ok(status)) {

@@ -89,7 +89,7 @@ static uint64_t sole_bytes(const struct job_namespace *n, const struct digest *d
 
 uint64_t jobs_input_file_bytes(const struct job_table *t, const struct job *j)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct state_job s;
     jobs_content(t, j, &a, &s);
     uint64_t bytes = sole_bytes(j->function->space, &s.payload_ref);

@@ -156,7 +156,7 @@ static void vulns_edit(struct merge *m)
         LIST_KEEP(vulns);
         return;
     }
-    const struct state_vulns none = {0}, *saved = m->backup.vulns;
+    const struct state_vulns none = {}, *saved = m->backup.vulns;
     const struct state_vulns *own = m->own.vulns_count > 0 ? m->own.vulns : &none;
     struct state_vulns v = *saved;
     v.inventories = joined(m, sizeof *v.inventories, own->inventories, own->inventories_count,

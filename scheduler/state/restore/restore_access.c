@@ -156,7 +156,7 @@ static void sso_edit(struct merge *m)
         LIST_KEEP(sso);
         return;
     }
-    const struct state_sso none = {0}, *saved = m->backup.sso;
+    const struct state_sso none = {}, *saved = m->backup.sso;
     const struct state_sso *own = m->own.sso_count > 0 ? m->own.sso : &none;
     struct state_sso s = sso_options_find(&m->cluster->access) != NULL ? *own : *saved;
     s.index = m->own.index;

@@ -45,7 +45,7 @@ struct status deploy_lease_match(const struct name *has, const char *lease, stru
 
 struct name deploy_lease_of(const char *lease)
 {
-    struct name copy = {{0}};
+    struct name copy = {};
     (void)snprintf(copy.text, sizeof copy.text, "%s", is_given(lease) ? lease : "");
     return copy;
 }

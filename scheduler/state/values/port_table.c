@@ -20,7 +20,7 @@ struct status port_range_parse(const char *text, struct port_range *out, struct 
 {
     static const char digits[] = "0123456789";
     if (strcmp(text, "none") == 0) {
-        *out = (struct port_range){0};
+        *out = (struct port_range){};
         return status_ok();
     }
     const char *dash = text + strspn(text, digits);

@@ -253,7 +253,7 @@ void exchange_stream_begin(struct exchange *x, size_t queue_bytes_max)
 
 void exchange_stream_end(struct exchange *x, enum status_code code, const char *text)
 {
-    struct buffer event = {0};
+    struct buffer event = {};
     json_out_reset(&x->json);
     json_out_begin(&x->json, NULL, '{');
     json_out_text(&x->json, "code", status_name(code));

@@ -58,7 +58,7 @@ static bool position_take(const char **at, struct log_position *out)
 
 struct status log_event_id_parse(const char *text, struct log_event_id *out, struct errmsg *msg)
 {
-    struct log_event_id id = {0};
+    struct log_event_id id = {};
     bool valid = number_take(&text, &id.since_ms);
     while (valid && *text != '\0') {
         valid =

@@ -352,7 +352,7 @@ static void on_head(void *data, struct http_request *r)
     if (sandbox_visits_forward(r)) {
         return;
     }
-    struct place p = {0};
+    struct place p = {};
     place_find(r, &p);
     if (p.route == NULL) {
         stray_answer(r, &p);
@@ -426,7 +426,7 @@ static const char *refusal_format(void *data, const struct http_refusal *refusal
                                   struct buffer *body)
 {
     (void)data;
-    struct json_out o = {0};
+    struct json_out o = {};
     enum status_code code = refusal->status == 503   ? STATUS_UNAVAILABLE
                             : refusal->status == 501 ? STATUS_UNSUPPORTED
                                                      : STATUS_INVALID;

@@ -86,7 +86,7 @@ static void view_close(struct view *v)
 {
     arena_close(&v->arena);
     buffer_close(&v->reset);
-    *v = (struct view){0};
+    *v = (struct view){};
 }
 
 static int by_key(const void *a, const void *b)
@@ -122,7 +122,7 @@ static bool rows_compare(const struct topic *t, const struct records *r, struct 
                          struct news *news)
 {
     size_t topic = (size_t)(t - t->feed->topics), limit = topics[topic].limit;
-    struct json_out row = {0};
+    struct json_out row = {};
     now->rows = arena_zalloc(&now->arena, r->rows_count + 1, sizeof *now->rows);
     bool whole = now->rows != NULL;
     size_t first = limit != 0 && r->rows_count > limit ? r->rows_count - limit : 0;
@@ -198,8 +198,8 @@ static void topic_take(struct topic *t, enum status_code code, const struct reco
     const char *name = topics[t - t->feed->topics].name;
     const struct view *old = &t->view;
     struct view now = {.code = code};
-    struct news news = {0};
-    struct buffer change = {0};
+    struct news news = {};
+    struct buffer change = {};
     if (code == STATUS_LIMIT && r != NULL && r->pages > 0) { /* More than a message holds. */
         now = (struct view){.more = true, .hash = old->hash + 1};
     }

@@ -250,7 +250,7 @@ static void relay_start(struct exchange *x, const struct message *all, size_t co
 void serve_frames(struct exchange *x)
 {
     struct errmsg msg = {.text = ""};
-    struct arena a = {0};
+    struct arena a = {};
     struct message *all = NULL;
     size_t count = 0;
     const struct status s = messages_read(x, &a, &all, &count, &msg);

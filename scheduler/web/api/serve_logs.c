@@ -293,7 +293,7 @@ static void matches_add(struct exchange *x)
 {
     struct tail *t = x->part;
     if (t->last.cut) {
-        missed_add(x, (struct id128){0}, 0, "only the last 4 MiB of matches are shown");
+        missed_add(x, (struct id128){}, 0, "only the last 4 MiB of matches are shown");
     }
     for (struct bytes match; log_matches_take(&t->last, &match);) {
         dropped_note(t, buffer_append(&t->events, match.data, match.size));
@@ -365,7 +365,7 @@ static void on_log(struct upstream_request *e, const struct message *m)
         t->code = status_fail(&t->why, v.code, "%s", v.text).code;
     }
     if (!last && v.text[0] != '\0') {
-        missed_add(x, (struct id128){0}, 0, v.text);
+        missed_add(x, (struct id128){}, 0, v.text);
     }
     if (data) {
         data_add(x, m->log_data);

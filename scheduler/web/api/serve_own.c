@@ -213,7 +213,7 @@ static struct status cluster_metrics_print(const struct front *f, struct bytes t
                        "%s{daemon=\"%s\",certificate=\"%s\"} %" PRId64 "\n", expiry.name, f->name,
                        ends[i].label, ends[i].s);
     }
-    struct buffer with_expiry = {0};
+    struct buffer with_expiry = {};
     struct status s = series_insert(text, &expiry, series, &with_expiry);
     (void)snprintf(series, sizeof series, "%s{daemon=\"%s\",version=\"%s\"} 1\n", build.name,
                    f->name, build_version);
@@ -230,7 +230,7 @@ static void on_metrics(struct upstream_request *e, const struct message *m)
     if (!exchange_expect(x, m, MESSAGE_METRICS_TEXT)) {
         return;
     }
-    struct buffer text = {0};
+    struct buffer text = {};
     struct status s = cluster_metrics_print(x->front, m->metrics_text.text, &text);
     s = status_is_ok(s) ? own_metrics_print(x->front, &text) : s;
     if (status_is_ok(s)) {

@@ -73,7 +73,7 @@ static void on_text(struct upstream_request *e, const struct message *m)
     if (!exchange_expect(x, m, MESSAGE_METRICS_TEXT)) {
         return;
     }
-    struct buffer text = {0};
+    struct buffer text = {};
     struct errmsg msg = {.text = ""};
     const struct status s = tenant_metrics_filter(m->metrics_text.text, &text, &msg);
     if (status_is_ok(s)) {

@@ -117,7 +117,7 @@ static struct status number_read(struct parser *p, struct json_in *v)
 bool json_in_whole(struct bytes text, uint64_t *out)
 {
     struct parser p = {.text = text};
-    struct json_in v = {0};
+    struct json_in v = {};
     bool whole = status_is_ok(number_read(&p, &v)) && p.at == text.size && v.kind == JSON_IN_WHOLE;
     *out = whole ? v.number : *out;
     return whole;

@@ -10,7 +10,7 @@ enum { VALUE_KIND_NUMBER = 1, VALUE_KIND_BOOL = 2, NUMBER_DIGITS_MAX = 20 };
 void json_out_close(struct json_out *o)
 {
     buffer_close(&o->text);
-    *o = (struct json_out){0};
+    *o = (struct json_out){};
 }
 
 void json_out_reset(struct json_out *o)

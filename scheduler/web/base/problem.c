@@ -51,8 +51,8 @@ void problem_write(struct json_out *o, const struct problem *p)
 
 void problem_respond(struct http_request *r, const struct problem *p)
 {
-    struct json_out o = {0};
-    struct http_header header = {0}, second = {0};
+    struct json_out o = {};
+    struct http_header header = {}, second = {};
     char seconds[16];
     if (problem_retry_ms(p) != 0) {
         (void)snprintf(seconds, sizeof seconds, "%u", (problem_retry_ms(p) - 1) / 1000 + 1);

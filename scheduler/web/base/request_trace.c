@@ -4,7 +4,7 @@
 
 struct bytes request_trace(const struct http_request *r, struct trace_context *room)
 {
-    struct bytes parent = {0}, states[HTTP_HEADERS_MAX];
+    struct bytes parent = {}, states[HTTP_HEADERS_MAX];
     size_t parents_count = 0, states_count = 0;
     for (size_t i = 0; i < r->headers_count; i++) {
         const struct http_header *h = &r->headers[i];

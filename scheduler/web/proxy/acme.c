@@ -42,7 +42,7 @@ static void redirect(const struct acme *a, struct http_request *r)
 {
     static const char bad[] = "this port serves only ACME challenges; use HTTPS\n";
     char host[WEB_HOST_BYTES_MAX + 1], port[16] = "";
-    struct buffer to = {0};
+    struct buffer to = {};
     if (a->https_port != HTTPS_PORT) {
         (void)snprintf(port, sizeof port, ":%u", a->https_port);
     }

@@ -9,7 +9,7 @@
 
 static uint64_t stamp_add(uint64_t h, const char *path)
 {
-    struct stat st = {0};
+    struct stat st = {};
     (void)stat(path, &st);
     const uint64_t parts[] = {st.st_ino, (uint64_t)st.st_size, (uint64_t)st.st_ctim.tv_sec,
                               (uint64_t)st.st_ctim.tv_nsec};

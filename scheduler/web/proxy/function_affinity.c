@@ -29,7 +29,7 @@ static struct id128 cookie_find(const struct http_request *r, const char *functi
 {
     char name[NAME_BYTES], value[ID_STRING_BYTES];
     const size_t name_size = cookie_name(function, name);
-    struct id128 id = {0};
+    struct id128 id = {};
     for (size_t i = 0; i < r->headers_count; i++) {
         const char *at = strcmp(r->headers[i].name, "cookie") == 0 ? r->headers[i].value : "";
         for (; *(at += strspn(at, "; ")) != '\0'; at += strcspn(at, ";")) {

@@ -100,7 +100,7 @@ void request_records_log(const struct function_report *report, bool with_path)
     text_mask(r->host, host, sizeof host);
     sandbox_tunnel_mask(host);
     text_mask(with_path ? r->path : "", path, sizeof path);
-    if (id_compare(report->invocation, (struct id128){0}) != 0) {
+    if (id_compare(report->invocation, (struct id128){}) != 0) {
         id_format(report->invocation, INVOCATION_PREFIX, invocation);
     }
     struct trace_context trace;

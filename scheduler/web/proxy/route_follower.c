@@ -56,7 +56,7 @@ static struct status domain_take(struct route_follower *f, const struct state_do
     texts_drop(d);
     http_certificate_free(d->certificate);
     d->certificate = NULL;
-    d->digest = (struct digest){{0}};
+    d->digest = (struct digest){};
     if (pem.size > 0 && ((d->chain = mem_strdup(r->certificate)) == NULL ||
                          (d->key = mem_strdup(r->key)) == NULL)) {
         texts_drop(d);

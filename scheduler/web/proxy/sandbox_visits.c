@@ -152,7 +152,7 @@ static void proxy(struct front *f, const struct visit *v, bool behind_proxy)
 static void serve(struct front *f, struct visit *v, bool behind_proxy)
 {
     struct http_request *r = v->http;
-    struct buffer to = {0};
+    struct buffer to = {};
     struct status s = status_ok();
     if (!link_find(v)) {
         refuse(r, STATUS_DENIED, "this port of a sandbox needs a link from the sandbox's owner");
@@ -179,7 +179,7 @@ static void on_tunnel_found(struct front *f, struct http_request *r, const char 
                             bool behind_proxy)
 {
     struct visit v = {.http = r, .place = LINK_IN_TUNNEL};
-    struct buffer to = {0};
+    struct buffer to = {};
     (void)snprintf(v.text, sizeof v.text, "%s", link);
     CHECK(sandbox_link_parse(v.text, &v.link) && web_host_of(r->host, v.host));
     const bool is_address = is_loopback_address(v.host);

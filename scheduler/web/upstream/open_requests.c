@@ -28,7 +28,7 @@ static uint64_t hash_text(uint64_t hash, const char *text)
  * a request has capacity unless all three are the same as those of a backlog. */
 static bool fits(const struct open_request *r)
 {
-    struct open_load own = {0};
+    struct open_load own = {};
     for (enum open_holder k = OPEN_TOKEN; k < OPEN_ALL; k++) {
         own.count += r->loads[k]->count;
         own.bytes += r->loads[k]->bytes;

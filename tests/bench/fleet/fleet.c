@@ -213,7 +213,7 @@ static void line_flush(struct line *l)
     }
     struct parcel *p = mem_must(mem_zalloc(1, sizeof *p));
     p->bytes = l->tls.out;
-    l->tls.out = (struct buffer){0};
+    l->tls.out = (struct buffer){};
     const uv_buf_t part = uv_buf_init((char *)p->bytes.data, (unsigned)p->bytes.size);
     if (uv_write(&p->write, (uv_stream_t *)&l->tcp, &part, 1, on_written) != 0) {
         on_written(&p->write, 0);
@@ -222,7 +222,7 @@ static void line_flush(struct line *l)
 
 static void line_say(struct line *l, enum frame_kind kind, const struct message *m)
 {
-    struct buffer text = {0};
+    struct buffer text = {};
     uint8_t header[FRAME_HEADER_BYTES];
     CHECK(m == NULL || status_is_ok(message_encode(m, &text)));
     frame_header_encode(header, kind, (uint32_t)text.size, ++l->sequence);
@@ -287,9 +287,9 @@ static void env_lead(void *data, uint64_t peer, uint64_t term, const struct lead
 
 static void line_message(struct line *l, struct bytes payload)
 {
-    struct arena arena = {0};
+    struct arena arena = {};
     struct message m;
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     must(message_decode(payload, &arena, &m, &msg), &msg);
     if (m.type != MESSAGE_HELLO) {
         agent_core_receive(l->node->core, now_us(), l->peer, &m);
@@ -308,7 +308,7 @@ static void line_frames(struct line *l, struct bytes plain)
     while (l->state != LINE_CLOSING) {
         struct frame f;
         bool got;
-        struct errmsg msg = {{0}};
+        struct errmsg msg = {};
         must(frame_reader_next(&l->reader, &f, &got, &msg), &msg);
         if (!got) {
             return;
@@ -498,7 +498,7 @@ static void lines_open(struct node *n)
 
 static void nodes_open(const char *folder)
 {
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     char path[4096];
     char *ca = NULL, *ca_key = NULL, *csr = NULL, *key_pem = NULL, *pem = NULL;
     const int64_t now_s = time(NULL);
@@ -506,7 +506,7 @@ static void nodes_open(const char *folder)
     must(pki_read(path, false, &ca, &msg), &msg);
     (void)snprintf(path, sizeof path, "%s/ca.key", folder);
     must(pki_read(path, true, &ca_key, &msg), &msg);
-    struct signer signer = {0};
+    struct signer signer = {};
     must(signer_open(&signer, ca, ca_key, now_s, &msg), &msg);
     must(key_make(&fleet.key, &msg), &msg);
     /* A context has a certificate of its own, which none of the connections shows. */
@@ -549,7 +549,7 @@ struct census {
 
 static struct census census_take(void)
 {
-    struct census c = {0};
+    struct census c = {};
     for (size_t i = 0; i < fleet.count; i++) {
         for (size_t k = 0; k < fleet.ports; k++) {
             c.open += fleet.nodes[i].lines[k].state == LINE_OPEN;
@@ -600,7 +600,7 @@ static void on_report(uv_timer_t *timer)
 
 static int64_t clock_us(clockid_t clock)
 {
-    struct timespec t = {0};
+    struct timespec t = {};
     (void)clock_gettime(clock, &t); /* A process that has ended uses no time. */
     return t.tv_sec * 1000000 + t.tv_nsec / 1000;
 }

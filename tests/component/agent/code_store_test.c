@@ -63,7 +63,7 @@ static struct status ask(void *data, const struct digest *digest, uint64_t ticke
 
 static void answer(struct coding *t, const struct question *q)
 {
-    struct buffer chunk = {0};
+    struct buffer chunk = {};
     struct bytes data = bytes_of(t->other, sizeof t->other);
     if (q->turn <= t->bad_turns) {
         code_store_chunk(t->code, q->ticket,
@@ -376,7 +376,7 @@ static void doubted_code_is_verified_once_even_without_its_chunks(void **state)
 {
     struct coding *t = *state;
     const struct digest revision = revision_n(0);
-    struct code_store_wait wait = {0};
+    struct code_store_wait wait = {};
     char path[PATH_BYTES];
     bool here = false;
     get(t, 0);

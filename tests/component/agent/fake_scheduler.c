@@ -30,7 +30,7 @@ extern char **environ;
 
 #define MUST(expression)                                                                           \
     do {                                                                                           \
-        struct errmsg must_msg_ = {{0}};                                                           \
+        struct errmsg must_msg_ = {};                                                              \
         struct errmsg *msg = &must_msg_;                                                           \
         struct status must_status_ = (expression);                                                 \
         if (!status_is_ok(must_status_)) {                                                         \
@@ -55,7 +55,7 @@ static struct id128 invocation_id(unsigned n)
 
 static void send_to(struct link *l, const struct message *m)
 {
-    struct buffer text = {0};
+    struct buffer text = {};
     MUST(message_encode(m, &text));
     const struct bytes part = bytes_of(text.data, text.size);
     MUST(link_send(l, &part, 1));
@@ -122,7 +122,7 @@ static void take_result(struct fake *f, const struct result *r)
 
 static void give_chunk(struct fake *f, struct link *l, const struct message *m)
 {
-    struct buffer data = {0};
+    struct buffer data = {};
     struct message answer = {
         .type = MESSAGE_CHUNK_DATA,
         .request = m->request,
@@ -284,7 +284,7 @@ static void on_open(void *data, struct link *l)
 
 static void on_message(void *data, struct link *l, struct bytes payload)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct message m;
     MUST(message_decode(payload, &a, &m, msg));
     take(data, l, &m);
@@ -369,7 +369,7 @@ static void hub_open(struct fake *f)
     const struct tls_identity own = {.ca_pem = f->ca_pem, .cert_pem = cert, .key_pem = key};
     const struct link_events events = {
         .data = f, .on_open = on_open, .on_message = on_message, .on_close = on_close};
-    const struct link_limits limits = {0};
+    const struct link_limits limits = {};
     MUST(link_hub_open(&f->hub, &f->loop, &own, &limits, &events, msg));
     MUST(link_hub_listen(f->hub, "127.0.0.1:0", &f->port, msg));
     mem_free(cert);
@@ -529,7 +529,7 @@ uint32_t fake_state(const struct fake *f, unsigned n)
 void fake_logs(struct fake *f, unsigned n, bool follow)
 {
     f->log.size = 0;
-    f->log_rest = (struct log_extent){0};
+    f->log_rest = (struct log_extent){};
     f->log_follows = follow;
     f->log_reading = f->log_ended = false;
     fake_send(f, &(struct message){.type = MESSAGE_LOGS,

@@ -36,7 +36,7 @@ static void echo(int channel, const char *text)
 /* The next message of the connection, awaited. */
 static struct cell_message next(struct cell_client *client)
 {
-    struct cell_message m = {0};
+    struct cell_message m = {};
     struct errmsg msg = {""};
     for (;;) {
         struct pollfd ready = {.fd = client->fd, .events = POLLIN};
@@ -175,7 +175,7 @@ static void a_folder_serves_one_cell(void **state)
     const struct cell_order order = {.folder = h.folder, .spec_fd = -1};
     assert_true(
         status_is_ok(cell_start(CELL_PROGRAM, &order, STDERR_FILENO, &other, &client, &msg)));
-    siginfo_t info = {0};
+    siginfo_t info = {};
     assert_int_equal(waitid(P_PIDFD, (id_t)other.pidfd, &info, WEXITED), 0);
     assert_int_equal(info.si_status, 2);
     (void)close(other.pidfd);

@@ -45,7 +45,7 @@ static void become(struct harness *h, enum status_code expected)
 /* Its exit code, or minus the signal. */
 static int end_await(const struct cell_process *process)
 {
-    siginfo_t info = {0};
+    siginfo_t info = {};
     struct pollfd ended = {.fd = process->pidfd, .events = POLLIN};
     assert_int_equal(poll(&ended, 1, HARNESS_DEADLINE_MS), 1);
     assert_int_equal(waitid(P_PIDFD, (id_t)process->pidfd, &info, WEXITED), 0);
@@ -155,7 +155,7 @@ static void a_folder_without_specification_is_reported(void **state)
 
 static void spec_write(const struct harness *h)
 {
-    struct buffer json = {0};
+    struct buffer json = {};
     struct errmsg msg = {""};
     char path[HARNESS_PATH_BYTES + 32];
     assert_true(status_is_ok(cell_spec_encode(&h->spec, &json, &msg)));
@@ -262,7 +262,7 @@ static void world_open(struct world *w, size_t count)
 
 static void world_await(struct world *w, size_t count)
 {
-    struct prewarm_counts counts = {0};
+    struct prewarm_counts counts = {};
     for (int ms = 0; counts.blank != count; ms++) {
         assert_true(ms < HARNESS_DEADLINE_MS);
         (void)uv_run(&w->loop, UV_RUN_NOWAIT);

@@ -167,7 +167,7 @@ static const char *truncated(long long size)
 /* The same by path: the limit is the process's own, also a lowered one. */
 static int do_big_named_file(const char *argument)
 {
-    struct rlimit limit = {0};
+    struct rlimit limit = {};
     long long most = number(argument);
     (void)close(open("/tmp/named", O_CREAT | O_WRONLY, 0600));
     printf("limit: %s\n", truncated(most));
@@ -410,7 +410,7 @@ static int do_write_proc(const char *argument)
 static int do_serve(const char *argument)
 {
     (void)argument;
-    printf("%s\n", sysinfo(&(struct sysinfo){0}) == 0 ? "served" : "refused");
+    printf("%s\n", sysinfo(&(struct sysinfo){}) == 0 ? "served" : "refused");
     (void)fflush(stdout);
     for (;;) {
         pause();
@@ -721,7 +721,7 @@ static void print_processors(void)
 
 static void print_file(const char *path)
 {
-    struct stat st = {0};
+    struct stat st = {};
     char line[64] = "";
     FILE *f = fopen(path, "r");
     if (f == NULL || stat(path, &st) != 0 || fgets(line, sizeof line, f) == NULL) {
@@ -745,7 +745,7 @@ static int do_machine(const char *argument)
                                         "/proc/sys/kernel/ostype",
                                         "/proc/sys/kernel/hostname",
                                         "/proc/kcore"};
-    struct sysinfo info = {0};
+    struct sysinfo info = {};
     char link[8];
     char line[64];
     cpu_set_t set;

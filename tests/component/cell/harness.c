@@ -172,7 +172,7 @@ static void wait_turn(struct harness *h, long until_ms)
 
 static bool has_ended(struct harness *h)
 {
-    siginfo_t info = {0};
+    siginfo_t info = {};
     if (h->running && waitid(P_PIDFD, (id_t)h->process.pidfd, &info, WEXITED | WNOHANG) == 0 &&
         info.si_pid != 0) {
         h->running = false;

@@ -41,7 +41,7 @@ static bool has(const char *path, const char *text)
 
 static struct stat stat_of(const char *path)
 {
-    struct stat st = {0};
+    struct stat st = {};
     claim(lstat(path, &st) == 0, path, __LINE__);
     return st;
 }
@@ -49,7 +49,7 @@ static struct stat stat_of(const char *path)
 static unsigned long capabilities(void)
 {
     struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
-    struct __user_cap_data_struct data[2] = {{0}};
+    struct __user_cap_data_struct data[2] = {};
     CLAIM(syscall(SYS_capget, &header, data) == 0);
     return (unsigned long)data[1].permitted << 32 | data[0].permitted;
 }

@@ -446,8 +446,8 @@ static void who(const char *what, const struct ucred *is)
 static void group_sockets(void)
 {
     struct sockaddr_un at = {.sun_family = AF_UNIX, .sun_path = "socket"};
-    struct ucred peer = {0};
-    struct stat st = {0};
+    struct ucred peer = {};
+    struct stat st = {};
     socklen_t size = sizeof peer;
     int server = socket(AF_UNIX, SOCK_STREAM, 0);
     int client = socket(AF_UNIX, SOCK_STREAM, 0);
@@ -547,7 +547,7 @@ static void group_questions(void)
     say("its size", ioctl(ends[0], TIOCGWINSZ, &number));
     printf("shared blocks: %d\n", ioctl(to, FICLONE, from) == 0);
     struct ifreq lo = {.ifr_name = "lo"};
-    struct ifconf all = {0};
+    struct ifconf all = {};
     int fd = socket(AF_INET, SOCK_DGRAM, 0);
     printf("loopback: interface %u\n", if_nametoindex("lo"));
     say("its state", ioctl(fd, SIOCGIFFLAGS, &lo));

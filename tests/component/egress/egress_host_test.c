@@ -147,7 +147,7 @@ static void bandwidth_beyond_the_limit_is_dropped(void **state)
     int sink = listen_in(world_ns, SOCK_DGRAM, WORLD, PORT);
     struct dial d = dial_from(ID_A, SOCK_DGRAM, WORLD, PORT);
     assert_int_equal(d.error, 0);
-    char packet[1024] = {0};
+    char packet[1024] = {};
     /* Until the first packet has arrived, ARP's short queues would drop the burst before the limit
      * sees it. The sink must be able to hold the whole burst, too. */
     await(sink);
@@ -280,7 +280,7 @@ static void a_used_up_range_is_said_and_leaves_nothing(void **state)
     cell_add(ID_A, rule);
     /* Another agent of this machine has the other place. */
     OK(rtnl_veth_add(r, "skep64400002", "eth9", world_ns, msg));
-    struct errmsg why = {{0}};
+    struct errmsg why = {};
     struct status s = egress_host_add(
         host, ID_B, &(struct egress_request){.netns_fd = -1, .rules = rules, .count = 1}, &why);
     assert_int_equal(s.code, STATUS_LIMIT);

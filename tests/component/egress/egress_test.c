@@ -48,7 +48,7 @@ static struct id128 instance(unsigned number)
 static void add(unsigned number)
 {
     static struct egress_wait wait = {.done = on_made};
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     char rule[] = "203.0.113.5/32:443/tcp";
     const struct text rules = {.text = rule};
     const struct egress_wish wish = {.netns_fd = -1, .function = "f", .rules = &rules, .count = 1};
@@ -74,7 +74,7 @@ static void on_closed(void *data)
 /* Before libuv has threads: they are on this machine too. */
 static int machine_open(void **state)
 {
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     (void)state;
     (void)snprintf(folder, sizeof folder, "/tmp/skep-egress.XXXXXX");
     assert_non_null(mkdtemp(folder));
@@ -336,7 +336,7 @@ static void a_failed_probe_is_repeated_and_schedulers_stay_protected(void **stat
 static void where_egress_is_turned_off_running_instances_keep_their_rules(void **state)
 {
     (void)state;
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     const char *const names[] = {"198.51.100.77:7400"};
     unsigned before = waited;
     add(CELLS + 4);

@@ -46,7 +46,7 @@ extern struct pollfd changes; /* the host's */
 
 #define OK(expression)                                                                             \
     do {                                                                                           \
-        struct errmsg ok_msg_ = {{0}};                                                             \
+        struct errmsg ok_msg_ = {};                                                                \
         struct errmsg *msg = &ok_msg_;                                                             \
         struct status ok_ = (expression);                                                          \
         if (!status_is_ok(ok_)) {                                                                  \

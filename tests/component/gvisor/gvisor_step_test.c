@@ -120,7 +120,7 @@ static void a_read_only_root_shows_the_whole_stack(void **state)
 static void a_layer_gets_only_what_the_step_wrote(void **state)
 {
     (void)state;
-    struct secret_set set = {0};
+    struct secret_set set = {};
     int secrets;
     step_open(FAILS
               "grep localhost /etc/hosts; grep hive /etc/hostname; echo x >>/etc/hosts;"

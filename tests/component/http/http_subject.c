@@ -63,7 +63,7 @@ static void echo(struct http_request *r)
 
 static void inspect(struct http_request *r)
 {
-    struct buffer b = {0};
+    struct buffer b = {};
     CHECK(status_is_ok(buffer_printf(&b, "%s|%s|%s|%s|%u|%d|%" PRId64 "|%s\n", r->method, r->path,
                                      r->query, r->host, r->version, r->secure, r->length,
                                      r->address)));
@@ -124,7 +124,7 @@ static void paced(struct http_request *r)
 
 static void publish(struct http_request *r)
 {
-    struct buffer event = {0};
+    struct buffer event = {};
     CHECK(status_is_ok(http_event_format(&event, NULL, "news", r->body)));
     for (size_t i = 0; i < streams.count; i++) {
         http_stream_write(streams.requests[i], bytes_of(event.data, event.size));
@@ -143,8 +143,8 @@ static void finish(struct http_request *r)
 
 static void renew(struct http_request *r)
 {
-    struct buffer pem = {0};
-    struct errmsg msg = {{0}};
+    struct buffer pem = {};
+    struct errmsg msg = {};
     CHECK(status_is_ok(buffer_printf(&pem, "%.*s", (int)r->body.size, r->body.data)));
     struct status s =
         http_server_certificate_put(server, (const char *)pem.data, (const char *)pem.data, &msg);
@@ -154,7 +154,7 @@ static void renew(struct http_request *r)
 
 static void listen_plain(struct http_request *r)
 {
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     struct status s = http_server_listen(server, r->query, HTTP_PLAIN, NULL, &msg);
     answer_text(r, status_is_ok(s) ? 200 : 400, msg.text);
 }
@@ -162,7 +162,7 @@ static void listen_plain(struct http_request *r)
 static void stats(struct http_request *r)
 {
     const struct http_stats *s = http_server_stats(server);
-    struct buffer b = {0};
+    struct buffer b = {};
 #define ROW(name, value) CHECK(status_is_ok(buffer_printf(&b, "%s %" PRIu64 "\n", name, value)))
     ROW("connections", s->connections);
     ROW("half_open", s->half_open);

@@ -47,7 +47,7 @@ static void start(void (*before)(struct server_fixture *f))
     (void)snprintf(section, sizeof section,
                    "raft: {ballast: 0B, free_min: 0B}\n"
                    "peers:\n  - {id: s2, address: \"127.0.0.1:7402\"}\n");
-    fixture = (struct server_fixture){0};
+    fixture = (struct server_fixture){};
     server_fixture_open(&fixture, section, before);
     test_certificate_for(&user_certificate, &fixture.net.ca, "skep://test/user/u");
     end_open(&fixture.net, &fixture.net.client, &fixture.net.ca, &user_certificate, NULL);

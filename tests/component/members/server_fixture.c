@@ -94,7 +94,7 @@ int server_fixture_close(struct server_fixture *f)
 
 void server_fixture_send(struct end *e, const struct message *m)
 {
-    struct buffer bytes = {0};
+    struct buffer bytes = {};
     assert_true(status_is_ok(message_encode(m, &bytes)));
     end_send(e, bytes.data, bytes.size);
     buffer_close(&bytes);
@@ -115,7 +115,7 @@ const struct message *server_fixture_last(struct server_fixture *f, const struct
 /* A member gets these all the time, so they would hide the message that a test awaits. */
 static bool is_member_report(struct bytes message)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct message m;
     const bool report =
         status_is_ok(message_decode(message, &a, &m, NULL)) && m.type == MESSAGE_MEMBER_REPORT;

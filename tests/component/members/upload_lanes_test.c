@@ -37,7 +37,7 @@ static void on_put(void *data, const struct lane_put_tag *tag, bool stored)
 static int setup(void **state)
 {
     (void)state;
-    f = (struct server_fixture){0};
+    f = (struct server_fixture){};
     user = (__typeof__(user)){.puts = NULL};
     server_fixture_open(&f,
                         "raft: {ballast: 0B, free_min: 0B}\n"
@@ -133,7 +133,7 @@ static void chunks_arrive_without_messages_and_use_up_the_reservation(void **sta
 static void an_upload_without_a_reservation_gets_no_ticket(void **state)
 {
     (void)state;
-    const struct digest none = query((struct chunk_query){0});
+    const struct digest none = query((struct chunk_query){});
     assert_true(digest_is_zero(&none));
     assert_false(is_stored(put_of(&(struct digest){{1}}, 0)));
 }
@@ -219,7 +219,7 @@ static void getter_run(void *data)
     const struct lane_request get = {.kind = LANE_GET_STORED, .chunk = r->chunk};
     struct lane *l = NULL;
     struct lane_answer answer;
-    struct buffer chunk = {0};
+    struct buffer chunk = {};
     r->dialled = lane_dial(&l, r->lanes, &target, NULL);
     if (status_is_ok(r->dialled) &&
         status_is_ok(lane_request_write(l, &get, bytes_of(NULL, 0), NULL))) {

@@ -32,7 +32,7 @@ static void send_raft(struct server_fixture *f, const void *data, size_t size)
 /* s1 asks whether s2 would vote for it. */
 static void vote_ask(struct server_fixture *f)
 {
-    struct buffer b = {0};
+    struct buffer b = {};
     static const uint8_t head[] = {1, VOTE_TYPE, 0, 0};
     const uint64_t words[] = {1, member_id_of("s1"), 1, 1}; /* term, candidate, last entry */
     struct status s = buffer_append(&b, head, sizeof head);

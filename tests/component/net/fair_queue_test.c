@@ -340,7 +340,7 @@ static bool scrape_answer(const char *function, uint64_t request, size_t size)
     const struct message m = {.type = MESSAGE_METRICS_TEXT,
                               .request = request,
                               .metrics_text = {.text = message_of('x', size)}};
-    struct buffer scratch = {0};
+    struct buffer scratch = {};
     const bool taken = message_out_send(&queue, function, &m, &scratch);
     buffer_close(&scratch);
     return taken;

@@ -186,14 +186,14 @@ static void a_recall_of_everything_spares_later_faults(void **state)
 {
     struct net_fixture *f = *state;
     net_fixture_dial(f, &patient);
-    link_fault_recall(f->server.hub, (struct id128){0});
+    link_fault_recall(f->server.hub, (struct id128){});
     fault_start(f, 0);
     f->server.hub->recall_ms = fault.started_ms - 1;
     end_send(&f->client, "a", 1);
     wait_for_poll(f);
     wait_for_poll(f);
     assert_int_equal(recalls, 0);
-    link_fault_recall(f->server.hub, (struct id128){0});
+    link_fault_recall(f->server.hub, (struct id128){});
     RUN_UNTIL(f, f->server.messages == 1);
 }
 

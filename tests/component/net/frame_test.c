@@ -85,7 +85,7 @@ static enum status_code read_header(uint32_t length, uint8_t kind, uint8_t flags
     struct frame_reader r;
     struct frame f;
     bool got;
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     frame_header_encode(header, FRAME_DATA, length, sequence);
     header[4] = kind;
     header[5] = flags;

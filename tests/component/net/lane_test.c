@@ -61,7 +61,7 @@ static struct status request_serve(struct rig *r, struct lane *l, struct buffer 
 static void serve(void *data, struct lane *l)
 {
     struct rig *r = data;
-    struct buffer chunk = {0};
+    struct buffer chunk = {};
     r->server_nice = getpriority(PRIO_PROCESS, (id_t)gettid());
     r->serving++;
     struct status s = status_ok();
@@ -151,7 +151,7 @@ static struct status ask(struct rig *r, uint64_t offset, uint32_t size)
 static struct status pattern_expect(struct rig *r, uint32_t seed, uint32_t size)
 {
     static uint8_t expected[LANE_CHUNK_BYTES_MAX];
-    struct buffer chunk = {0};
+    struct buffer chunk = {};
     struct lane_answer answer;
     pattern_fill(expected, size, seed);
     const struct status s = lane_answer_read(r->lane, &answer, &chunk, &r->msg);

@@ -104,7 +104,7 @@ static void an_open_link_watches_its_own_socket_and_posts_no_receive(void **stat
     fixture_ping(f);
     assert_true(f->client.last->watch.open && f->server.last->watch.open);
     assert_false(f->client.last->recv_busy || f->server.last->recv_busy);
-    struct sockaddr_in own = {0};
+    struct sockaddr_in own = {};
     socklen_t size = sizeof own;
     assert_int_equal(getsockname(f->server.last->watch.fd, (struct sockaddr *)&own, &size), 0);
     assert_int_equal(ntohs(own.sin_port), f->port);
@@ -411,7 +411,7 @@ static void parting_words_are_safe_to_print(void **state)
 static void listening_twice_on_one_address_is_told(void **state)
 {
     struct net_fixture *f = *state;
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     struct status s = link_hub_listen(f->server.hub, f->address, NULL, &msg);
     assert_int_equal(s.code, STATUS_EXISTS);
     assert_non_null(strstr(msg.text, "address already in use"));
@@ -424,7 +424,7 @@ static void a_key_of_another_certificate_is_told(void **state)
     struct net_fixture *f = *state;
     struct tls_identity mixed = test_identity(&f->ca, &f->server_certificate);
     mixed.key_pem = f->client_certificate.key_pem;
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     assert_int_equal(link_hub_renew(f->server.hub, &mixed, &msg).code, STATUS_INVALID);
     assert_non_null(strstr(msg.text, "key"));
     mixed = test_identity(&f->ca, &f->server_certificate);
@@ -631,7 +631,7 @@ static void an_ipv6_address_works(void **state)
 {
     struct net_fixture *f = *state;
     uint16_t port = 0;
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     if (!status_is_ok(link_hub_listen(f->server.hub, "[::1]:0", &port, &msg))) {
         skip(); /* a machine without IPv6 */
     }

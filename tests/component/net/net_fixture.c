@@ -113,7 +113,7 @@ void end_open(struct net_fixture *f, struct end *e, const struct test_ca *ca,
                                        .on_dial_failed = on_dial_failed,
                                        .allow = allow};
     const struct tls_identity texts = test_identity(ca, c);
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     memset(e, 0, sizeof *e);
     e->f = f;
     struct status s = link_hub_open(&e->hub, &f->loop, &texts, limits, &events, &msg);
@@ -125,7 +125,7 @@ void end_open(struct net_fixture *f, struct end *e, const struct test_ca *ca,
 void end_dial(struct end *e)
 {
     const struct identity expect = {.role = ROLE_SCHEDULER};
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     assert_true(status_is_ok(link_hub_dial(e->hub, e->f->address, &expect, 7, &msg)));
 }
 
@@ -212,7 +212,7 @@ void net_fixture_open(struct net_fixture *f, const struct link_limits *limits)
     test_certificate_for(&f->server_certificate, &f->ca, "skep://test/scheduler/s1");
     test_certificate_for(&f->client_certificate, &f->ca, "skep://test/agent/a1");
     end_open(f, &f->server, &f->ca, &f->server_certificate, limits);
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     struct status s = link_hub_listen(f->server.hub, "127.0.0.1:0", &f->port, &msg);
     if (!status_is_ok(s)) {
         fail_msg("link_hub_listen: %s", msg.text);

@@ -131,7 +131,7 @@ static void a_dropped_deadline_does_not_come(void **state)
 {
     (void)state;
     static struct deadlines d;
-    struct deadline a = {0}, b = {0};
+    struct deadline a = {}, b = {};
     deadlines_init(&d);
     deadline_put(&d, &a, 1000, 0);
     deadline_put(&d, &b, 2000, 0);
@@ -184,7 +184,7 @@ static void a_flood_of_addresses_fills_neither_the_table_nor_the_log(void **stat
 static void each_kind_has_its_counter(void **state)
 {
     (void)state;
-    struct link_stats stats = {0};
+    struct link_stats stats = {};
     for (enum refusal kind = REFUSAL_NONE + 1; kind < REFUSAL_COUNT_; kind++) {
         refusal_count(&stats, kind);
         assert_false(status_is_ok(refusal_status(kind)));

@@ -34,7 +34,7 @@ static void side_open(struct revision_state *s, const struct test_ca *ca,
 {
     const struct tls_identity texts = test_identity(ca, c);
     struct identity own;
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     assert_int_equal(tls_context_new(&texts, &s->context, &own, &msg).code, STATUS_OK);
     s->check.cluster = own.cluster;
     s->check.expect.role = expect;
@@ -139,7 +139,7 @@ static void a_handshake_may_come_byte_by_byte(void **state)
     pair_open(&p, ROLE_AGENT);
     side_run(&p.client);
     struct buffer hello = p.client.tls.out;
-    p.client.tls.out = (struct buffer){0};
+    p.client.tls.out = (struct buffer){};
     for (size_t i = 0; i < hello.size; i++) {
         assert_int_equal(buffer_append(&p.server.wire, hello.data + i, 1).code, STATUS_OK);
         side_run(&p.server);

@@ -27,7 +27,7 @@ struct asker {
 
 static void say(const struct message *m)
 {
-    struct buffer bytes = {0};
+    struct buffer bytes = {};
     assert_true(status_is_ok(message_encode(m, &bytes)));
     end_send(&net.server, bytes.data, bytes.size);
     buffer_close(&bytes);

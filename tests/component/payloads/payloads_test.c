@@ -586,7 +586,7 @@ static void an_invoke_gets_its_payload_from_the_disk(void **state)
 static void messages_without_a_payload_pass(void **state)
 {
     struct node *n = &world_of(state)->nodes[0];
-    const struct digest none = {{0}};
+    const struct digest none = {};
     assert_false(invoke(n, &none, 0));
     assert_false(outcome(n, &none, 0));
     assert_false(cancel(n, 2));

@@ -88,7 +88,7 @@ static uint64_t env_peer_queued(void *data, uint64_t peer)
 
 static void told_add(struct told *list, size_t *count, uint64_t peer, const struct message *m)
 {
-    struct buffer bytes = {0};
+    struct buffer bytes = {};
     struct errmsg msg = {""};
     assert_true(*count < TOLD_MAX);
     struct told *t = &list[*count];
@@ -290,7 +290,7 @@ static void deliver(struct world *w)
 {
     while (w->mails != NULL && !w->hold) {
         struct mail *mail = w->mails;
-        struct arena arena = {0};
+        struct arena arena = {};
         struct message m;
         struct errmsg msg = {""};
         assert_true(status_is_ok(

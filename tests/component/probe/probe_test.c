@@ -128,7 +128,7 @@ static int outside(void)
 {
     static struct bait bait;
     static struct probe_targets targets;
-    struct buffer text = {0};
+    struct buffer text = {};
     struct errmsg msg = {""};
     if (unshare(CLONE_NEWNS | CLONE_NEWNET | CLONE_NEWIPC | CLONE_NEWUTS) != 0 ||
         mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 || !network_make() ||
@@ -285,7 +285,7 @@ static void probe_open(struct harness *h, const char *which)
 
 static void report_get(struct harness *h, struct bytes targets, struct probe_report *out)
 {
-    struct channel channel = {0};
+    struct channel channel = {};
     struct errmsg msg = {""};
     struct runner_frame f;
     assert_int_equal(channel_open(&channel, h->channel_fd, &msg).code, STATUS_OK);
@@ -319,7 +319,7 @@ static void no_check_gets_through_a_cell(void **state)
     static struct bait bait;
     static struct probe_report report;
     struct harness other, probe;
-    struct buffer text = {0};
+    struct buffer text = {};
     struct errmsg msg = {""};
     char line[5 * BAIT_TEXT_BYTES];
     assert_int_equal(bait_lay(&bait, "/probe-test", &msg).code, STATUS_OK);

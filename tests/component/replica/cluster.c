@@ -113,7 +113,7 @@ static void on_role(void *data, const struct replica_status *st)
 
 void gate_init(struct gate *g)
 {
-    *g = (struct gate){0};
+    *g = (struct gate){};
     assert_int_equal(uv_mutex_init(&g->mutex), 0);
     assert_int_equal(uv_cond_init(&g->opened), 0);
 }
@@ -243,7 +243,7 @@ static void pulse(uv_timer_t *t)
 
 void cluster_open(struct cluster *c, size_t count, size_t voters)
 {
-    *c = (struct cluster){0};
+    *c = (struct cluster){};
     c->count = count;
     c->answers = calloc(CLUSTER_ANSWERS_MAX, sizeof *c->answers);
     assert_non_null(c->answers);
@@ -256,7 +256,7 @@ void cluster_open(struct cluster *c, size_t count, size_t voters)
     c->pulse.data = c;
     assert_int_equal(uv_timer_start(&c->pulse, pulse, PULSE_MS, PULSE_MS), 0);
     c->config = (struct replica_config){.election_timeout_ms = 200, .heartbeat_ms = 20};
-    struct replica_member members[CLUSTER_NODES_MAX] = {0};
+    struct replica_member members[CLUSTER_NODES_MAX] = {};
     for (size_t i = 0; i < count; i++) {
         struct node *n = &c->nodes[i];
         n->cluster = c;
@@ -275,7 +275,7 @@ void cluster_open(struct cluster *c, size_t count, size_t voters)
         config.id = n->id;
         config.address = n->address;
         assert_true(replica_folder_empty(n->folder));
-        struct errmsg msg = {0};
+        struct errmsg msg = {};
         struct status s = replica_bootstrap(&config, members, voters, &msg);
         if (!status_is_ok(s)) {
             fail_msg("bootstrap: %s", msg.text);
@@ -307,13 +307,13 @@ struct status node_try_start(struct node *n, struct errmsg *msg)
     n->applied_count = 0;
     n->applied_hash = 0;
     n->last_index = 0;
-    n->role = (struct replica_status){0};
+    n->role = (struct replica_status){};
     return replica_open(&n->replica, &c->loop, &config, &events, msg);
 }
 
 void node_start(struct node *n)
 {
-    struct errmsg msg = {0};
+    struct errmsg msg = {};
     struct status s = node_try_start(n, &msg);
     if (!status_is_ok(s)) {
         fail_msg("open: %s", msg.text);
@@ -428,7 +428,7 @@ void node_find_file(const struct node *n, const char *prefix, char out[CLUSTER_P
 
 void node_assert_corrupt(struct node *n, const char *names)
 {
-    struct errmsg msg = {0};
+    struct errmsg msg = {};
     assert_int_equal(node_try_start(n, &msg).code, STATUS_CORRUPT);
     print_message("%s\n", msg.text);
     assert_non_null(strstr(msg.text, names));

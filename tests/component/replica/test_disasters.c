@@ -123,7 +123,7 @@ static void lost_metadata_is_named(void **state)
     config.id = 1;
     config.address = n->address;
     struct replica_member m = {.id = 1, .role = REPLICA_VOTER, .address = "127.0.0.1:7001"};
-    struct errmsg msg = {0};
+    struct errmsg msg = {};
     assert_int_equal(replica_bootstrap(&config, &m, 1, &msg).code, STATUS_CORRUPT);
     cluster_end(c);
 }
@@ -133,7 +133,7 @@ static void a_folder_is_used_by_one_at_a_time(void **state)
     (void)state;
     struct cluster *c = cluster_begin(1, 1);
     uint64_t term, index;
-    struct errmsg msg = {0};
+    struct errmsg msg = {};
     assert_int_equal(replica_folder_last(c->nodes[0].folder, &term, &index, &msg).code,
                      STATUS_CONFLICT);
     assert_non_null(strstr(msg.text, "in use"));
@@ -154,7 +154,7 @@ static void a_survivor_becomes_a_cluster_of_one_that_the_others_join(void **stat
     node_wipe(&c->nodes[2]);
     struct node *n = &c->nodes[0];
     uint64_t term = 0, index = 0;
-    struct errmsg msg = {0};
+    struct errmsg msg = {};
     assert_int_equal(replica_folder_last(n->folder, &term, &index, &msg).code, STATUS_OK);
     assert_true(term > 0);
     assert_true(index > 200);
@@ -250,7 +250,7 @@ static struct cluster *start_small(uint64_t ballast, uint64_t free_min)
     config.address = n->address;
     struct replica_member m = {.id = n->id, .role = REPLICA_VOTER};
     (void)snprintf(m.address, sizeof m.address, "%s", n->address);
-    struct errmsg msg = {0};
+    struct errmsg msg = {};
     assert_true(status_is_ok(replica_bootstrap(&config, &m, 1, &msg)));
     node_start(n);
     return c;

@@ -78,7 +78,7 @@ static size_t files_in(const struct node *n)
 
 static void assert_lock_is_free(const struct node *n)
 {
-    struct errmsg msg = {0};
+    struct errmsg msg = {};
     int lock = -1;
     assert_int_equal(folder_lock(n->folder, &lock, &msg).code, STATUS_OK);
     (void)close(lock);
@@ -88,7 +88,7 @@ static void a_wiped_folder_holds_nothing_and_waits(void **state)
 {
     (void)state;
     struct node *n = stopped();
-    struct errmsg msg = {0};
+    struct errmsg msg = {};
     make_file(n, FOLDER_BALLAST);
     assert_false(replica_folder_waits(n->folder));
     assert_false(replica_folder_empty(n->folder));
@@ -108,7 +108,7 @@ static void a_folder_in_use_is_not_wiped(void **state)
 {
     (void)state;
     struct node *n = stopped();
-    struct errmsg msg = {0};
+    struct errmsg msg = {};
     node_start(n);
     assert_int_equal(replica_wipe(n->folder, &msg).code, STATUS_CONFLICT);
     assert_false(replica_folder_waits(n->folder));
@@ -120,7 +120,7 @@ static void wiping_removes_what_a_first_start_left(void **state)
 {
     (void)state;
     struct node *n = stopped();
-    struct errmsg msg = {0};
+    struct errmsg msg = {};
     make_folder(n, FOLDER_STAGING);
     make_file(n, FOLDER_STAGING "/metadata1");
     make_file(n, FOLDER_STAGING "/.probe");
@@ -133,7 +133,7 @@ static void what_cannot_be_removed_is_told(void **state)
 {
     (void)state;
     struct node *n = stopped();
-    struct errmsg msg = {0};
+    struct errmsg msg = {};
     make_folder(n, "strange");
     assert_false(status_is_ok(replica_wipe(n->folder, &msg)));
     assert_non_null(strstr(msg.text, n->folder));
@@ -145,7 +145,7 @@ static void what_cannot_be_removed_is_told(void **state)
 static void no_folder_waits_for_nothing(void **state)
 {
     (void)state;
-    struct errmsg msg = {0};
+    struct errmsg msg = {};
     assert_false(replica_folder_waits("/nonexistent"));
     assert_true(replica_folder_empty("/nonexistent"));
     assert_int_equal(replica_wipe("/nonexistent", &msg).code, STATUS_NOT_FOUND);
@@ -157,7 +157,7 @@ static void a_staging_folder_excuses_no_wiped_member(void **state)
 {
     (void)state;
     struct node *n = stopped();
-    struct errmsg msg = {0};
+    struct errmsg msg = {};
     make_folder(n, FOLDER_STAGING);
     remove_if_there(n, "metadata1");
     remove_if_there(n, "metadata2");
@@ -183,7 +183,7 @@ static void a_damaged_folder_is_not_recovered(void **state)
     const struct replica_config config = {.folder = n->folder, .id = n->id, .address = n->address};
     struct replica_member m = {.id = n->id, .role = REPLICA_VOTER};
     (void)snprintf(m.address, sizeof m.address, "%s", n->address);
-    struct errmsg msg = {0};
+    struct errmsg msg = {};
     size_t files = files_in(n);
     assert_int_equal(replica_recover(&config, &m, &msg).code, STATUS_CORRUPT);
     assert_non_null(strstr(msg.text, strrchr(path, '/') + 1));
@@ -201,7 +201,7 @@ static void a_folder_in_use_is_not_recovered(void **state)
     const struct replica_config config = {.folder = n->folder, .id = n->id, .address = n->address};
     struct replica_member m = {.id = n->id, .role = REPLICA_VOTER};
     (void)snprintf(m.address, sizeof m.address, "%s", n->address);
-    struct errmsg msg = {0};
+    struct errmsg msg = {};
     assert_int_equal(replica_recover(&config, &m, &msg).code, STATUS_CONFLICT);
     cluster_close(&cluster);
 }

@@ -157,7 +157,7 @@ static void on_put(struct raft_io_snapshot_put *req, int status)
 
 static void base_init(struct base *b, uint32_t cures_off)
 {
-    *b = (struct base){0};
+    *b = (struct base){};
     b->io.append = base_append;
     b->io.close = base_close;
     b->io.truncate = base_truncate;
@@ -244,7 +244,7 @@ static void send_does_not_keep_a_transfers_request(void **state)
     for (unsigned off = 0; off < 2; off++) {
         struct base b;
         base_init(&b, off == 0 ? 0 : GUARD_SEND);
-        struct raft_io_send req = {0};
+        struct raft_io_send req = {};
         struct raft_message m = {.type = RAFT_IO_TIMEOUT_NOW, .server_id = 2};
         assert_int_equal(b.guard.io.send(&b.guard.io, &req, &m, NULL), 0);
         assert_true(b.sent);

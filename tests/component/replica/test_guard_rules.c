@@ -217,14 +217,14 @@ static void give_append(struct rig *g, uint64_t from, uint64_t term, uint64_t pr
                                        .leader_commit = commit,
                                        .entries = entries,
                                        .n_entries = n};
-    struct buffer bytes = {0};
+    struct buffer bytes = {};
     assert_int_equal(wire_put_append(&bytes, &args, 0, n).code, STATUS_OK);
     give_bytes(g, from, &bytes);
 }
 
 static void give(struct rig *g, uint64_t from, const struct raft_message *m)
 {
-    struct buffer bytes = {0};
+    struct buffer bytes = {};
     assert_int_equal(wire_put(&bytes, m).code, STATUS_OK);
     give_bytes(g, from, &bytes);
 }
@@ -266,7 +266,7 @@ static void give_snapshot(struct rig *g, uint64_t from, uint64_t term, uint64_t 
     for (uint64_t i = 1; i <= 3; i++) {
         assert_int_equal(raft_configuration_add(&conf, i, address_of(i), RAFT_VOTER), 0);
     }
-    struct parts state = {0};
+    struct parts state = {};
     uint64_t word = index;
     assert_int_equal(buffer_append(parts_next(&state), &word, sizeof word).code, STATUS_OK);
     uint8_t stored[SNAPSHOT_HEAD_BYTES + sizeof word];
@@ -281,7 +281,7 @@ static void give_snapshot(struct rig *g, uint64_t from, uint64_t term, uint64_t 
                              .total = sizeof stored,
                              .offset = 0,
                              .data = bytes_of(stored, sizeof stored)};
-    struct buffer bytes = {0};
+    struct buffer bytes = {};
     assert_int_equal(wire_put_part(&bytes, &part).code, STATUS_OK);
     raft_configuration_close(&conf);
     give_bytes(g, from, &bytes);
@@ -524,7 +524,7 @@ static bool votes_twice(uint32_t cures_off)
     uint64_t last = replica_status(g.replica).last_index;
     give_result(&g, 2, term, last);
     give_result(&g, 3, term, last);
-    struct raft_transfer transfer = {0};
+    struct raft_transfer transfer = {};
     guard_enter(&g.replica->guard);
     assert_int_equal(raft_transfer(&g.replica->raft, &transfer, 2, NULL), 0);
     guard_leave(&g.replica->guard);

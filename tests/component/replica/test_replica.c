@@ -519,7 +519,7 @@ static void a_second_bootstrap_is_refused(void **state)
     config.id = 1;
     config.address = c->nodes[0].address;
     struct replica_member m = member_of(&c->nodes[0], REPLICA_VOTER);
-    struct errmsg msg = {0};
+    struct errmsg msg = {};
     assert_int_equal(replica_bootstrap(&config, &m, 1, &msg).code, STATUS_EXISTS);
     cluster_end(c);
 }
@@ -530,7 +530,7 @@ static void wrong_settings_are_invalid(void **state)
     struct cluster *c = malloc(sizeof *c);
     assert_non_null(c);
     cluster_open(c, 1, 1);
-    struct errmsg msg = {0};
+    struct errmsg msg = {};
     c->config.heartbeat_ms = 200;
     assert_int_equal(node_try_start(&c->nodes[0], &msg).code, STATUS_INVALID);
     assert_non_null(strstr(msg.text, "heartbeat"));
@@ -546,7 +546,7 @@ static void a_folder_that_is_not_there_is_an_error(void **state)
     assert_non_null(c);
     cluster_open(c, 1, 0);
     (void)snprintf(c->nodes[0].folder, sizeof c->nodes[0].folder, "%.200s/none", c->folder);
-    struct errmsg msg = {0};
+    struct errmsg msg = {};
     assert_false(status_is_ok(node_try_start(&c->nodes[0], &msg)));
     assert_non_null(strstr(msg.text, "none"));
     cluster_end(c);
@@ -574,7 +574,7 @@ static void a_damaged_snapshot_is_corrupt(void **state)
     cluster_commit(c, 200, 64, 8);
     node_stop(&c->nodes[0]);
     damage_snapshots(&c->nodes[0]);
-    struct errmsg msg = {0};
+    struct errmsg msg = {};
     assert_int_equal(node_try_start(&c->nodes[0], &msg).code, STATUS_CORRUPT);
     assert_false(c->nodes[0].fatal); /* told by the return */
     cluster_end(c);
@@ -590,7 +590,7 @@ static void a_snapshot_of_a_later_version_is_not_called_damaged(void **state)
     node_start(&c->nodes[0]);
     cluster_commit(c, 200, 64, 8);
     node_stop(&c->nodes[0]);
-    struct errmsg msg = {0};
+    struct errmsg msg = {};
     c->nodes[0].reads_less = true;
     assert_int_equal(node_try_start(&c->nodes[0], &msg).code, STATUS_UNSUPPORTED);
     assert_non_null(strstr(msg.text, "a later version of Skep wrote "));

@@ -219,7 +219,7 @@ static void node_start(struct node *n)
                                     .snapshot_unpin = on_snapshot_unpin,
                                     .restore = on_restore,
                                     .on_fatal = on_fatal};
-    struct errmsg msg = {0};
+    struct errmsg msg = {};
     config.id = n->id;
     config.address = n->address;
     n->last_index = 0;
@@ -249,7 +249,7 @@ static struct sim *sim_open(uint64_t seed)
                                         .free_bytes_min = 1 << 20,
                                         .snapshot_threshold = 256,
                                         .snapshot_trailing = 128};
-    struct replica_member members[NODES] = {0};
+    struct replica_member members[NODES] = {};
     for (size_t i = 0; i < NODES; i++) {
         struct node *n = &s->nodes[i];
         n->sim = s;
@@ -260,7 +260,7 @@ static struct sim *sim_open(uint64_t seed)
     }
     for (size_t i = 0; i < NODES; i++) {
         struct replica_config config = s->config;
-        struct errmsg msg = {0};
+        struct errmsg msg = {};
         config.id = i + 1;
         config.address = s->nodes[i].address;
         assert_true(status_is_ok(sim_raft_bootstrap(s->world, &config, members, NODES, &msg)));
@@ -645,8 +645,8 @@ static void a_member_runs_once(void **state)
     struct sim *s = sim_open(9);
     struct replica *again;
     struct replica_config config = s->config;
-    struct errmsg msg = {0};
-    struct replica_events events = {0};
+    struct errmsg msg = {};
+    struct replica_events events = {};
     config.id = 1;
     config.address = "sim:1";
     assert_int_equal(replica_open_sim(&again, s->world, &config, &events, &msg).code,

@@ -147,7 +147,7 @@ static void raft_uv_uses_the_replacements(void **state)
     (void)state;
     char folder[] = "/tmp/skep-ends.XXXXXX", path[64];
     uv_loop_t loop;
-    struct raft_io io = {0};
+    struct raft_io io = {};
     struct raft_uv_transport transport;
     uint64_t word = 1;
     const struct raft_entry entry = {.term = 1, .type = RAFT_COMMAND, .buf = {&word, sizeof word}};

@@ -31,7 +31,7 @@ static void assert_only_whole(const struct buffer *b)
     for (size_t size = 0; size < b->size; size++) {
         assert_int_equal(wire_decode(bytes_of(b->data, size), &m).code, STATUS_INVALID);
     }
-    struct buffer other = {0};
+    struct buffer other = {};
     assert_true(status_is_ok(buffer_append(&other, b->data, b->size)));
     assert_true(status_is_ok(buffer_put_u8(&other, 0)));
     assert_int_equal(wire_decode(bytes_of(other.data, other.size), &m).code, STATUS_INVALID);
@@ -62,7 +62,7 @@ static void append_entries_keep_their_bytes(void **state)
     };
     struct raft_message out = {.type = RAFT_IO_APPEND_ENTRIES};
     out.append_entries = (struct raft_append_entries){9, 4, 3, 2, entries, 2};
-    struct buffer b = {0};
+    struct buffer b = {};
     assert_true(status_is_ok(wire_put(&b, &out)));
     assert_bytes(&b, golden, sizeof golden);
     assert_only_whole(&b);
@@ -87,7 +87,7 @@ static void a_heartbeat_keeps_its_bytes(void **state)
     static const uint8_t golden[] = {1, 1, 0, 0, U64(1), U64(0), U64(0), U64(0), 0, 0, 0, 0};
     struct raft_message out = {.type = RAFT_IO_APPEND_ENTRIES};
     out.append_entries.term = 1;
-    struct buffer b = {0};
+    struct buffer b = {};
     assert_true(status_is_ok(wire_put(&b, &out)));
     assert_bytes(&b, golden, sizeof golden);
     assert_only_whole(&b);
@@ -107,7 +107,7 @@ static void the_second_half_of_an_append_names_the_entry_before(void **state)
         {.term = 7, .type = RAFT_COMMAND, .buf = {&payload, 8}},
     };
     struct raft_append_entries args = {7, 10, 4, 1, entries, 3};
-    struct buffer b = {0};
+    struct buffer b = {};
     assert_true(status_is_ok(wire_put_append(&b, &args, 2, 1)));
     struct wire_message m = decode(&b);
     assert_int_equal(m.raft.append_entries.prev_log_index, 12);
@@ -135,19 +135,19 @@ static void small_messages_keep_their_bytes(void **state)
     const struct bytes golden[4] = {
         {result, sizeof result}, {vote, sizeof vote}, {voted, sizeof voted}, {now, sizeof now}};
     for (size_t i = 0; i < 4; i++) {
-        struct buffer b = {0};
+        struct buffer b = {};
         assert_true(status_is_ok(wire_put(&b, &out[i])));
         assert_bytes(&b, golden[i].data, golden[i].size);
         assert_only_whole(&b);
         struct wire_message m = decode(&b);
         assert_int_equal(m.raft.type, out[i].type);
-        struct buffer again = {0};
+        struct buffer again = {};
         assert_true(status_is_ok(wire_put(&again, &m.raft)));
         assert_bytes(&again, golden[i].data, golden[i].size);
         buffer_close(&again);
         buffer_close(&b);
     }
-    struct buffer b = {0};
+    struct buffer b = {};
     struct wire_part_ack put = {11, 12, 13};
     assert_true(status_is_ok(wire_put_ack(&b, &put)));
     assert_bytes(&b, ack, sizeof ack);
@@ -179,7 +179,7 @@ static void a_part_keeps_its_bytes(void **state)
     struct wire_part part = a_part(10, 4, "xyz");
     raft_configuration_init(&part.conf);
     assert_int_equal(raft_configuration_add(&part.conf, 7, "h:1", RAFT_VOTER), 0);
-    struct buffer b = {0};
+    struct buffer b = {};
     assert_true(status_is_ok(wire_put_part(&b, &part)));
     assert_bytes(&b, golden, sizeof golden);
     assert_only_whole(&b);
@@ -215,8 +215,8 @@ static enum status_code code_of(const struct buffer *b)
 static void entries_libraft_cannot_take_are_refused(void **state)
 {
     (void)state;
-    uint8_t zeros[32] = {0};
-    struct buffer b = {0};
+    uint8_t zeros[32] = {};
+    struct buffer b = {};
     put_entry_message(&b, RAFT_COMMAND, zeros, 8);
     assert_int_equal(code_of(&b), STATUS_OK);
     put_entry_message(&b, RAFT_COMMAND, zeros, 12);
@@ -240,7 +240,7 @@ static void configurations_in_entries_are_checked(void **state)
     assert_int_equal(raft_configuration_encode(&conf, &encoded), 0);
     raft_configuration_close(&conf);
     uint8_t *bytes = encoded.base;
-    struct buffer b = {0};
+    struct buffer b = {};
     put_entry_message(&b, RAFT_CHANGE, bytes, (uint32_t)encoded.len);
     assert_int_equal(code_of(&b), STATUS_OK);
     bytes[1] = 200; /* more servers than there are */
@@ -275,7 +275,7 @@ static void stored_commands_come_back_and_damaged_ones_are_corrupt(void **state)
 static struct status put(struct inbound *in, struct wire_part part, uint64_t *received,
                          bool *complete, struct raft_install_snapshot *out)
 {
-    struct wire_part_ack ack = {0};
+    struct wire_part_ack ack = {};
     struct status s = inbound_put(in, 3, &part, 1000, &ack, complete, out);
     *received = ack.received;
     return s;
@@ -284,8 +284,8 @@ static struct status put(struct inbound *in, struct wire_part part, uint64_t *re
 static void parts_in_any_repetition_make_one_snapshot(void **state)
 {
     (void)state;
-    struct inbound in = {0};
-    struct raft_install_snapshot out = {0};
+    struct inbound in = {};
+    struct raft_install_snapshot out = {};
     uint64_t received;
     bool complete;
     assert_int_equal(put(&in, a_part(10, 4, "efg"), &received, &complete, &out).code, STATUS_OK);
@@ -312,11 +312,11 @@ static void parts_in_any_repetition_make_one_snapshot(void **state)
 static void a_snapshot_sent_again_is_handed_over_again(void **state)
 {
     (void)state;
-    struct inbound in = {0};
+    struct inbound in = {};
     uint64_t received;
     bool complete;
     for (int i = 0; i < 2; i++) {
-        struct raft_install_snapshot out = {0};
+        struct raft_install_snapshot out = {};
         assert_true(status_is_ok(put(&in, a_part(4, 0, "ab"), &received, &complete, &out)));
         assert_false(complete);
         assert_true(status_is_ok(put(&in, a_part(4, 2, "cd"), &received, &complete, &out)));
@@ -331,7 +331,7 @@ static void a_snapshot_sent_again_is_handed_over_again(void **state)
 static void a_silent_sender_is_forgotten(void **state)
 {
     (void)state;
-    struct inbound in = {0};
+    struct inbound in = {};
     struct raft_install_snapshot out;
     uint64_t received;
     bool complete;

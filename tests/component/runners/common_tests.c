@@ -57,7 +57,7 @@ void check_first_packet_resets(struct harness *h)
 
 void check_malformed_packets_are_ignored(struct harness *h)
 {
-    uint8_t packet[RUNNER_PACKET_BYTES_MAX + 100] = {0};
+    uint8_t packet[RUNNER_PACKET_BYTES_MAX + 100] = {};
     harness_send_raw(h, packet, 1);
     harness_send_raw(h, packet, RUNNER_HEADER_BYTES);
     harness_send_raw(h, "", 0);

@@ -201,7 +201,7 @@ const struct runner_frame *harness_receive(struct harness *h)
             fail_msg("no frame: %s", ready == 1 ? "the program ended" : "deadline");
         }
         bool complete = false;
-        struct errmsg msg = {0};
+        struct errmsg msg = {};
         struct status s = runner_frames_take(&h->frames, bytes_of(packet, (size_t)size), &h->last,
                                              &complete, &msg);
         if (!status_is_ok(s)) {

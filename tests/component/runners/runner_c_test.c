@@ -302,7 +302,7 @@ static void a_restored_process_has_its_new_id(void **state)
     static const char *const env[] = {"SKEP_CONCURRENCY=1", "SKEP_INSTANCE=i-old", "SKEP_NODE=n1",
                                       NULL};
     harness_ready(&h, plain, env, 1);
-    uint8_t data[48 + sizeof who - 1] = {0};
+    uint8_t data[48 + sizeof who - 1] = {};
     memcpy(data + 48, who, sizeof who - 1);
     harness_send(&h, RUNNER_RESTORED, 1, 123, data, sizeof data);
     assert_int_equal(harness_receive(&h)->status, STATUS_OK);
@@ -318,7 +318,7 @@ static void a_restored_process_has_its_new_gpus(void **state)
                                       "NVIDIA_VISIBLE_DEVICES=GPU-a,GPU-b", NULL};
     static const char *const set[] = {"SKEP_CONCURRENCY=1", "SKEP_GPUS=GPU-a,GPU-b",
                                       "NVIDIA_VISIBLE_DEVICES=all", NULL};
-    uint8_t data[48 + sizeof who - 1] = {0};
+    uint8_t data[48 + sizeof who - 1] = {};
     memcpy(data + 48, who, sizeof who - 1);
     for (size_t i = 0; i < 2; i++) {
         struct harness h;

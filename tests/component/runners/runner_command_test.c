@@ -201,7 +201,7 @@ static void what_a_process_leaves_running_is_killed(void **state)
     harness_invoke(&h, 1, "leaves");
     const struct runner_frame *f = harness_receive(&h);
     assert_int_equal(f->status, STATUS_OK);
-    char text[32] = {0};
+    char text[32] = {};
     assert_true(f->data.size < sizeof text);
     memcpy(text, f->data.data, f->data.size);
     expect_gone((pid_t)strtol(text, NULL, 10));

@@ -65,7 +65,7 @@ static void credit_give(struct harness *h, struct item_flow *flow)
 static void a_long_output_arrives_whole_within_its_credit(void **state)
 {
     struct harness h;
-    struct item_flow flow = {0};
+    struct item_flow flow = {};
     size_t bytes = 0;
     ready(&h, *state);
     invoke(&h, 1, RUNNER_FLAG_ITEMS, "flood");
@@ -98,7 +98,7 @@ static void a_caller_without_items_gets_them_joined(void **state)
 static void a_cancel_ends_a_handler_that_waits_for_credit(void **state)
 {
     struct harness h;
-    struct item_flow flow = {0};
+    struct item_flow flow = {};
     size_t bytes = 0;
     ready(&h, *state);
     invoke(&h, 1, RUNNER_FLAG_ITEMS, "endless");
@@ -112,7 +112,7 @@ static void a_cancel_ends_a_handler_that_waits_for_credit(void **state)
 static void a_stream_without_credit_holds_up_no_other(void **state)
 {
     struct harness h;
-    struct item_flow flow = {0};
+    struct item_flow flow = {};
     size_t bytes = 0;
     ready(&h, *state);
     invoke(&h, 1, RUNNER_FLAG_ITEMS, "endless");
@@ -125,7 +125,7 @@ static void a_stream_without_credit_holds_up_no_other(void **state)
 static void invocations_that_arrive_during_a_stream_run_after_it(void **state)
 {
     struct harness h;
-    struct item_flow flow = {0};
+    struct item_flow flow = {};
     size_t bytes = 0;
     ready(&h, *state);
     invoke(&h, 1, RUNNER_FLAG_ITEMS, "flood");

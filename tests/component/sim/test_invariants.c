@@ -155,14 +155,14 @@ static void deadlock_errors_are_counted_by_the_fit_of_their_tree(void **state)
 static void tight_fits_may_deadlock_in_two_percent_of_the_hardest_seeds(void **state)
 {
     (void)state;
-    struct simulation_options hardest = {0};
+    struct simulation_options hardest = {};
     assert_true(status_is_ok(feature_parse("nested,quotas", &hardest.with, NULL)));
     assert_true(status_is_ok(feature_parse("faults", &hardest.without, NULL)));
     assert_false(simulation_deadlocks_exceed(&hardest, 350, 7));
     assert_true(simulation_deadlocks_exceed(&hardest, 350, 8));
     assert_true(simulation_deadlocks_exceed(&hardest, SIMULATION_TIGHT_SEEDS_MIN, 5));
     assert_false(simulation_deadlocks_exceed(&hardest, SIMULATION_TIGHT_SEEDS_MIN - 1, 5));
-    assert_false(simulation_deadlocks_exceed(&(struct simulation_options){0}, 350, 8));
+    assert_false(simulation_deadlocks_exceed(&(struct simulation_options){}, 350, 8));
 }
 
 int main(void)

@@ -51,7 +51,7 @@ static void agent_up(struct exchanging *e, struct agent *a, const char *role, co
     a->all = e;
     (void)snprintf(uri, sizeof uri, "skep://test/%s/%s", role, name);
     node_open(&e->nodes, &a->node, name, 1);
-    const struct image_env no_images = {0};
+    const struct image_env no_images = {};
     assert_true(status_is_ok(
         image_store_open(&a->images, &e->nodes.loop, a->node.data, KIT_MIB, &no_images, &msg)));
     test_certificate_for(&a->certificate, &e->ca, uri);
@@ -190,7 +190,7 @@ static void only_agents_get_a_lane(void **state)
     static const char *const roles[] = {"user", "scheduler"};
     struct exchanging *e = *state;
     for (size_t i = 0; i < sizeof roles / sizeof roles[0]; i++) {
-        struct agent other = {0};
+        struct agent other = {};
         agent_up(e, &other, roles[i], roles[i]);
         snapshot_exchange_consider(other.exchange, &e->nodes.start);
         NODES_UNTIL(&e->nodes,
@@ -294,7 +294,7 @@ static void stranger_open(void *data, struct link *l)
     const struct message hello = {
         .type = MESSAGE_HELLO,
         .hello = {.version_min = version_own.min, .version_max = version_own.max, .build = "0"}};
-    struct buffer bytes = {0};
+    struct buffer bytes = {};
     s->opens++;
     assert_true(status_is_ok(message_encode(&hello, &bytes)));
     const struct bytes part = bytes_of(bytes.data, bytes.size);
@@ -331,7 +331,7 @@ static void stranger_failed(void *data, const char *address, struct status why, 
 /* Connects to n1 with that name, and says hello. Returns when the connection has ended. */
 static struct stranger stranger_try(struct exchanging *e, const char *uri)
 {
-    struct stranger s = {0};
+    struct stranger s = {};
     struct test_certificate certificate;
     struct errmsg msg = {""};
     const struct identity expect = {.role = ROLE_AGENT};

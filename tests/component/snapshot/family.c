@@ -192,7 +192,7 @@ static void be_sharer(void)
     for (;;) {
         char text[TEXT_BYTES];
         char piece[9] = "";
-        struct epoll_event event = {0};
+        struct epoll_event event = {};
         line_hear(&sharer, text);
         (void)pthread_mutex_lock(&board->lock);
         while (board->turn != 1) {

@@ -100,7 +100,7 @@ static void serve(void *data, struct lane *l)
 {
     struct peer *p = data;
     struct lane_request q;
-    struct buffer b = {0};
+    struct buffer b = {};
     bool frozen = false;
     while (status_is_ok(lane_request_read(l, &q, &b, NULL))) {
         const bool is_chunk = q.kind == LANE_GET_SNAPSHOT;

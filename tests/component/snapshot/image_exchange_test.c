@@ -199,7 +199,7 @@ static void get_finish(struct agent *a)
 {
     struct images *e = a->all;
     NODES_UNTIL(&e->nodes, a->done);
-    struct buffer chunk = {0};
+    struct buffer chunk = {};
     for (uint32_t i = 0; i < CHUNKS; i++) {
         const struct bytes right = chunk_n(e, i);
         assert_true(
@@ -428,7 +428,7 @@ static bool busy_admits(void *data, const struct identity *peer)
 static struct status busy_answer(const struct busy *b, struct lane *l)
 {
     struct lane_request request;
-    struct buffer unused = {0};
+    struct buffer unused = {};
     TRY(lane_request_read(l, &request, &unused, NULL));
     return lane_answer_write(l, STATUS_OK, LANE_WAIT_NONE,
                              bytes_of(b->image + request.offset, request.size), NULL);
@@ -476,7 +476,7 @@ static void a_failed_lane_leaves_the_further_runs_to_an_open_lane(void **state)
 {
     struct images *e = *state;
     struct busy b = {.image = e->image};
-    struct agent s1 = {0};
+    struct agent s1 = {};
     test_certificate_for(&s1.certificate, &e->ca, "skep://test/scheduler/s1");
     const struct tls_identity own = test_identity(&e->ca, &s1.certificate);
     const struct link_events events = {

@@ -70,7 +70,7 @@ static struct status ask(void *data, const struct digest *digest, uint64_t ticke
 static void on_idle(uv_idle_t *idle)
 {
     struct storing *t = idle->data;
-    struct buffer chunk = {0};
+    struct buffer chunk = {};
     while (t->count > 0) {
         const struct question q = t->questions[--t->count];
         struct bytes data = bytes_of(t->list_bytes.data, t->list_bytes.size);

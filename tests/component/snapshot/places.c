@@ -148,7 +148,7 @@ static void exchange(const struct place *at, void *process, struct runner_header
                      const void *data, char answer[PLACE_PACKET_BYTES])
 {
     uint8_t packet[RUNNER_HEADER_BYTES_MAX];
-    struct bytes body = {0};
+    struct bytes body = {};
     struct errmsg msg = {""};
     assert_in_range(h.size, 0, sizeof packet - RUNNER_HEADER_BYTES);
     h.flags = RUNNER_FLAG_FIRST;

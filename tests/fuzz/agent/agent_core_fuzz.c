@@ -257,7 +257,7 @@ static void peer_events(struct world *w, uint8_t what, uint8_t which)
         w->terms[peer - 1] = 0;
     } else if (what % 4 == 2) {
         w->beats++;
-        agent_core_heartbeat(w->core, w->now_us, &(struct heartbeat){0});
+        agent_core_heartbeat(w->core, w->now_us, &(struct heartbeat){});
     } else {
         const struct message m = {.type = MESSAGE_REPLY,
                                   .request = AGENT_HEARTBEAT_REQUEST | (w->beats - which % 3),

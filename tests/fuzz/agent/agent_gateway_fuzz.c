@@ -362,7 +362,7 @@ static void step_beat(struct world *w, uint8_t a, uint8_t b)
         CHECK_IMPLIES(agent_core_stream_is_settled(w->core, id_of(a % CALLS), 1),
                       w->calls[a % CALLS].routed);
     }
-    agent_core_heartbeat(w->core, w->now_us, &(struct heartbeat){0});
+    agent_core_heartbeat(w->core, w->now_us, &(struct heartbeat){});
     m.request = w->sequence;
     if ((b & 2) != 0) {
         gateway_says(w, a, m);
@@ -449,7 +449,7 @@ static unsigned play(struct bytes input)
     begin(&w);
     for (unsigned i = 0; i < FUZZ_STEPS_MAX && in.rest.size >= 3; i++) {
         const uint8_t kind = reader_u8(&in) % STEP_KINDS, a = reader_u8(&in), b = reader_u8(&in);
-        struct arena arena = {0};
+        struct arena arena = {};
         struct message m;
         if (kind != SAY) {
             steps[kind](&w, a, b);
@@ -486,8 +486,8 @@ void seeds_make(void)
     static const enum message_type types[] = {MESSAGE_INVOKE, MESSAGE_CANCEL,      MESSAGE_ITEMS,
                                               MESSAGE_CREDIT, MESSAGE_REPLY,       MESSAGE_LEAD,
                                               MESSAGE_STOP,   MESSAGE_GATEWAY_LIST};
-    struct buffer out = {0};
-    struct arena a = {0};
+    struct buffer out = {};
+    struct arena a = {};
     STEPS(&out, {INVOKE, 0, 0}, {CREDIT, 0, 0}, {INPUT, 0, 9}, {INPUT, 0, 0}, {OUTPUT, 0, 99},
           {CREDIT, 0, 1}, {WAIT, 1, 3}, {OUTPUT, 0, 9}, {RESULT, 0, 0}, {WAIT, 0, 3});
     seed_end("upload", &out, 1);

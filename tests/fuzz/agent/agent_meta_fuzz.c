@@ -13,7 +13,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (!status_is_ok(instance_meta_decode(bytes_of(data, size), &m, &msg))) {
         return 0;
     }
-    struct buffer json = {0};
+    struct buffer json = {};
     struct instance_meta again;
     CHECK(status_is_ok(instance_meta_encode(&m, &json)));
     CHECK(status_is_ok(instance_meta_decode(bytes_of(json.data, json.size), &again, &msg)));

@@ -70,7 +70,7 @@ static void blob_add(struct layout *l, const struct buffer *content, const struc
 
 static void archive_blob(struct layout *l, struct reader *in)
 {
-    struct buffer plain = {0}, packed = {0};
+    struct buffer plain = {}, packed = {};
     enum archive_packing how = reader_u8(in) % PACKING_COUNT_;
     archive_make(in, &plain);
     archive_pack(how, bytes_of(plain.data, plain.size), &packed);
@@ -103,7 +103,7 @@ static void file_add(struct layout *l, struct reader *in)
 {
     static const char *const names[] = {"oci-layout", "index.json", "manifest.json"};
     uint8_t what = reader_u8(in) % 3;
-    struct buffer text = {0};
+    struct buffer text = {};
     if (what == 0) {
         archive_blob(l, in);
         return;

@@ -48,7 +48,7 @@ static const char docker[] =
 void seeds_make(void)
 {
     enum { OCI_LAYOUT, INDEX, MANIFEST };
-    struct buffer out = {0};
+    struct buffer out = {};
     CHECK(status_is_ok(buffer_append(&out, layer, sizeof layer)));
     BLOB(&out, config);
     size_t common = out.size;

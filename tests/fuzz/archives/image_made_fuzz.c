@@ -11,7 +11,7 @@ enum { LAYERS_MAX = 3, OUTER = 3 };
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct reader in = reader_of(bytes_of(data, size));
-    struct buffer layers[LAYERS_MAX] = {0}, archive = {0};
+    struct buffer layers[LAYERS_MAX] = {}, archive = {};
     bool outer = reader_u8(&in) % (OUTER + 1) == OUTER;
     size_t count = 0;
     for (; count < LAYERS_MAX && in.rest.size > 0; count++) {

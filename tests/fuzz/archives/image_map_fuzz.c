@@ -19,7 +19,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     }
     if (status_is_ok(image_map_take_list(&m, 0, in.rest)) && status_is_ok(image_map_finish(&m))) {
-        struct buffer again = {0};
+        struct buffer again = {};
         uint64_t at = 0;
         for (uint32_t i = 0; i < m.count; at += m.chunks[i++].size) {
             CHECK(m.chunks[i].offset == at && image_map_find(&m, at) == i);

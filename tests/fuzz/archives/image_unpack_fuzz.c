@@ -7,7 +7,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct buffer layer = {0};
+    struct buffer layer = {};
     CHECK(status_is_ok(buffer_append(&layer, data, size)));
     const struct buffer both[] = {layer, layer};
     unpacked_layers(both, 2, false);

@@ -15,7 +15,7 @@ static void judged(struct status s, const struct errmsg *msg)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct bytes json = bytes_of(data, size);
-    struct arena a = {0};
+    struct arena a = {};
     struct errmsg msg = {.text = ""};
     struct oci_index index;
     struct oci_manifest manifest;

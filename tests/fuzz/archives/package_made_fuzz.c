@@ -7,7 +7,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct reader in = reader_of(bytes_of(data, size));
-    struct buffer archive = {0};
+    struct buffer archive = {};
     archive_make(&in, &archive);
     unpacked_package(bytes_of(archive.data, archive.size));
     buffer_close(&archive);

@@ -30,7 +30,7 @@ static void as_file(struct bytes in)
     static const struct seal_key key = {{1}};
     const struct audit_file file = {.first = 1, .last = 2, .last_ms = 2000};
     struct keyring *ring = mem_must(keyring_new());
-    struct buffer lines = {0};
+    struct buffer lines = {};
     CHECK(status_is_ok(keyring_put(ring, KEYRING_FIRST, &key)));
     CHECK(audit_file_open(ring, &file, in, &lines, NULL).code == STATUS_CORRUPT);
     buffer_close(&lines);
@@ -42,7 +42,7 @@ static void as_text(struct bytes in)
     char text[2 * AUDIT_TEXT_BYTES_MAX] = "";
     memcpy(text, in.data, in.size < sizeof text ? in.size : sizeof text - 1);
     const struct audit_line line = {.number = 1, .who = text, .object = text, .detail = text};
-    struct buffer out = {0};
+    struct buffer out = {};
     struct digest head;
     struct audit_span span;
     CHECK(status_is_ok(audit_line_put(&line, &out, &head)));

@@ -8,7 +8,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct cell_event event;
     struct cell_event back;
-    struct buffer json = {0};
+    struct buffer json = {};
     struct errmsg msg = {""};
     if (!status_is_ok(cell_exit_decode(bytes_of(data, size), &event, &msg))) {
         CHECK(msg.text[0] != '\0');

@@ -16,14 +16,14 @@ enum { PLAIN_HEAD_BYTES = 64, SEALED_HEAD_BYTES = 128, READ_MAX = 1 << 16, MARKS
 
 static void read_some(const char *path, uint64_t offset)
 {
-    struct logring ring = {0};
-    struct buffer out = {0};
+    struct logring ring = {};
+    struct buffer out = {};
     struct errmsg msg = {""};
     uint64_t missed = 0;
     if (!status_is_ok(logring_open(&ring, path, &msg))) {
         return;
     }
-    const uint8_t key[LOGRING_KEY_BYTES] = {0};
+    const uint8_t key[LOGRING_KEY_BYTES] = {};
     if (logring_is_locked(&ring) && !status_is_ok(logring_unlock(&ring, key))) {
         logring_close(&ring);
         return;

@@ -21,7 +21,7 @@ static void keep(void *out, struct bytes data)
 static void print(const struct secret_set *s, struct bytes text, size_t cut, struct buffer *out)
 {
     struct logmask m = {.count = 0};
-    struct buffer in = {0};
+    struct buffer in = {};
     keep(&in, text);
     for (size_t i = 0; i < s->count; i++) {
         CHECK(status_is_ok(logmask_add(&m, s->entries[i].value)));
@@ -45,7 +45,7 @@ static bool is_plain(uint8_t byte)
 static void escaped_check(struct bytes value)
 {
     struct logmask m = {.count = 0};
-    struct buffer out = {0};
+    struct buffer out = {};
     size_t plain = 0;
     CHECK(status_is_ok(logmask_add(&m, value)));
     for (size_t at = 0; at < value.size; at++) {
@@ -84,7 +84,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         CHECK(msg.text[0] != '\0');
         return 0;
     }
-    struct buffer whole = {0}, cut = {0};
+    struct buffer whole = {}, cut = {};
     print(&s, bytes_of(data + head, size - head), SIZE_MAX / 2, &whole);
     print(&s, bytes_of(data + head, size - head), 1 + s.index % 16, &cut);
     CHECK(bytes_equal(bytes_of(whole.data, whole.size), bytes_of(cut.data, cut.size)));

@@ -9,8 +9,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static struct cell_spec spec;
     static struct cell_spec back;
-    struct buffer json = {0};
-    struct buffer again = {0};
+    struct buffer json = {};
+    struct buffer again = {};
     struct errmsg msg = {""};
     if (!status_is_ok(cell_spec_decode(bytes_of(data, size), &spec, &msg))) {
         CHECK(msg.text[0] != '\0');

@@ -17,7 +17,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void thread_read(const char *text)
 {
-    struct guest_facts facts = {0};
+    struct guest_facts facts = {};
     uint64_t stack = 0;
     CHECK(guest_facts_parse(text, &facts) != 0 || facts.process >= 0);
     CHECK(guest_stack_parse(text, &stack) == 0 || stack == 0);
@@ -27,7 +27,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static struct cgroup_mounts mounts;
     struct errmsg msg = {""};
-    struct cell_pid pid = {0};
+    struct cell_pid pid = {};
     uint64_t value = 0;
     if (status_is_ok(cell_pid_decode(bytes_of(data, size), &pid, &msg))) {
         CHECK(pid.pid > 0);

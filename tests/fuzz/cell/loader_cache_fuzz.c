@@ -11,7 +11,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static const char path[] = "/driver/libcuda.so.1";
     const char *const names[] = {"libcuda.so", "libnvidia-ml.so.1", "libcuda.so.1"};
-    struct buffer first = {0}, second = {0};
+    struct buffer first = {}, second = {};
     const struct status s = loader_cache_add(
         bytes_of(data, size), (struct loader_libraries){"/driver", names, 3}, &first);
     CHECK(status_is_ok(s) || s.code == STATUS_LIMIT);

@@ -15,7 +15,7 @@ void seeds_make(void)
     const struct message m = {.type = MESSAGE_RECORDS,
                               .request = 1,
                               .records = {.message = "", .rows = rows, .rows_count = 2}};
-    struct buffer out = {0};
+    struct buffer out = {};
     CHECK(status_is_ok(message_encode(&m, &out)));
     seed_put("dead", bytes_of(out.data, out.size));
     buffer_close(&out);

@@ -12,7 +12,7 @@ static void text_try(struct bytes text)
 {
     struct invitation first, second;
     struct errmsg msg = {.text = ""};
-    struct buffer again = {0};
+    struct buffer again = {};
     if (!status_is_ok(invitation_parse(text, &first, &msg))) {
         CHECK(msg.text[0] != '\0');
         return;
@@ -28,7 +28,7 @@ static void text_try(struct bytes text)
 /* A fuzzer finds no checksum, so the input also serves as the fields in front of a correct one. */
 static void fields_try(struct bytes fields)
 {
-    struct buffer raw = {0}, text = {0};
+    struct buffer raw = {}, text = {};
     struct digest checksum;
     CHECK(status_is_ok(digest_of(&fields, 1, &checksum)));
     CHECK(status_is_ok(buffer_append(&raw, fields.data, fields.size)));

@@ -37,7 +37,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static const enum provider_action actions[] = {PROVIDER_ADD, PROVIDER_LIST};
     for (size_t i = 0; i < sizeof actions / sizeof actions[0]; i++) {
-        struct arena a = {0};
+        struct arena a = {};
         struct provider_answer answer;
         struct errmsg msg = {.text = ""};
         if (status_is_ok(

@@ -13,7 +13,7 @@ static bool has(const struct buffer *text, const char *part)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct buffer out = {0};
+    struct buffer out = {};
     redaction_log(bytes_of(data, size), &out);
     redaction_text(bytes_of(data, size), &out);
     CHECK(!has(&out, "skepinv_") && !has(&out, "-----BEGIN ") && !has(&out, "\033"));

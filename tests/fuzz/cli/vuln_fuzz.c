@@ -12,7 +12,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const struct bytes input = bytes_of(data, size);
     struct package_inventory found = {.count = 0};
     struct package_summary summary;
-    struct buffer text = {0};
+    struct buffer text = {};
     status_ignore(package_inventory_check(input, &summary, NULL));
     for (enum package_file kind = 0; kind < PACKAGE_FILES; kind++) {
         package_file_read(kind, input, &found);

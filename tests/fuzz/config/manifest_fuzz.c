@@ -28,7 +28,7 @@ static void spec_check(const struct function_spec *m, struct arena *a)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct arena a = {.bytes_max = SIZE_MAX / 2};
-    struct manifest_functions m = {0};
+    struct manifest_functions m = {};
     struct errmsg msg = {""};
     if (!status_is_ok(manifest_parse_all("f", bytes_of(data, size), &a, &m, &msg))) {
         CHECK(strncmp(msg.text, "f:", 2) == 0);

@@ -12,13 +12,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct egress_cell cell;
     struct egress_cell again;
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     if (!status_is_ok(egress_cell_read(bytes_of(data, size), &cell, &msg))) {
         CHECK(msg.text[0] != '\0');
         return 0;
     }
     struct config_network network;
-    struct buffer text = {0};
+    struct buffer text = {};
     network_defaults(&network);
     const struct egress_table table = {.name = "t", .network = &network};
     struct status s = egress_cell_text(&table, &cell, &text);

@@ -15,7 +15,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     memcpy(text, data, size);
     text[size] = '\0';
     struct egress_rule rule;
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     if (!status_is_ok(egress_rule_parse(text, &rule, &msg))) {
         CHECK(msg.text[0] != '\0');
         return 0;
@@ -30,8 +30,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     CHECK(strcmp(canonical, again) == 0);
     struct config_network network;
     struct egress_cell cell = {.rules = {rule}};
-    struct buffer none = {0};
-    struct buffer one = {0};
+    struct buffer none = {};
+    struct buffer one = {};
     network_defaults(&network);
     egress_place_of(&network, 7, &cell.place);
     const struct egress_table table = {.name = "t", .network = &network};

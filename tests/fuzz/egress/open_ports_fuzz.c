@@ -10,12 +10,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct open_ports ports;
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     if (!status_is_ok(open_ports_parse(bytes_of(data, size), &ports, &msg))) {
         CHECK(msg.text[0] != '\0');
         return 0;
     }
-    struct buffer text = {0};
+    struct buffer text = {};
     for (size_t i = 0; i < ports.count; i++) {
         const struct status appended = open_port_append(&ports.all[i], &text);
         CHECK(status_is_ok(appended));

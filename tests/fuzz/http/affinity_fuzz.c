@@ -11,7 +11,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct websocket_frames whole = {0}, cut = {0};
+    struct websocket_frames whole = {}, cut = {};
     websocket_frames_feed(&whole, bytes_of(data, size));
     for (size_t at = 0; at < size; at++) {
         websocket_frames_feed(&cut, bytes_of(data + at, 1));
@@ -28,7 +28,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         .method = "POST", .address = "192.0.2.1:1", .headers = headers, .headers_count = 2};
     CHECK(function_affinity_of(&r, "f", NULL, true).session != 0);
     uint64_t tokens[AFFINITY_RELEASES_MAX];
-    struct call call = {0};
+    struct call call = {};
     function_affinity_releases(&r, tokens, &call);
     CHECK(call.release_tokens.size <= sizeof tokens);
     mem_free(text);

@@ -29,7 +29,7 @@ static uint64_t head_check(const struct http_response *p)
 static uint64_t parse(struct bytes in, bool head_request, size_t cut)
 {
     struct http_response p;
-    struct buffer body = {0};
+    struct buffer body = {};
     struct errmsg msg;
     struct status s = status_ok();
     uint64_t digest = 0;

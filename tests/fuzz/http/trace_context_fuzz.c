@@ -10,7 +10,7 @@ enum { LINES_MAX = 8 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct bytes lines[LINES_MAX] = {{0}};
+    struct bytes lines[LINES_MAX] = {};
     size_t count = 0;
     for (size_t at = 0; at < size && count < LINES_MAX; at += lines[count++].size + 1) {
         const uint8_t *end = memchr(data + at, '\n', size - at);

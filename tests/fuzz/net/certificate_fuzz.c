@@ -16,7 +16,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     }
     struct identity id;
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     if (status_is_ok(tls_identity_read(certificate, &id, &msg))) {
         CHECK(id.role > ROLE_NONE && id.role < ROLE_COUNT_);
         CHECK(strlen(id.serial) < sizeof id.serial);

@@ -20,7 +20,7 @@ struct outcome {
 
 static struct outcome run(const uint8_t *data, size_t size, size_t cut)
 {
-    struct outcome o = {0};
+    struct outcome o = {};
     struct frame_reader r;
     frame_reader_init(&r, PAYLOAD_MAX);
     for (size_t at = 0; at < size && o.code == STATUS_OK; at += cut) {

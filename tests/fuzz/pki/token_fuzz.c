@@ -31,7 +31,7 @@ static void parse(const char *text, size_t size)
 static void parse_sealed(const uint8_t *data, size_t size)
 {
     enum { VERSION = 1, HEAD = 5 };
-    struct buffer body = {0};
+    struct buffer body = {};
     uint8_t digest[DIGEST_BYTES];
     CHECK(status_is_ok(buffer_put_u8(&body, VERSION)));
     CHECK(status_is_ok(buffer_put_u32(&body, (uint32_t)(HEAD + size + sizeof digest))));

@@ -13,7 +13,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct errmsg msg = {.text = ""};
     struct command m, back;
     if (status_is_ok(command_decode(bytes_of(data, size), &a, &m, &msg))) {
-        struct buffer out = {0};
+        struct buffer out = {};
         CHECK(status_is_ok(command_encode(&m, &out)));
         CHECK(status_is_ok(command_decode(bytes_of(out.data, out.size), &b, &back, &msg)));
         CHECK(command_equal(&m, &back));

@@ -6,8 +6,8 @@
 
 void seeds_make(void)
 {
-    struct arena a = {0};
-    struct buffer out = {0};
+    struct arena a = {};
+    struct buffer out = {};
     for (int type = COMMAND_NONE + 1; type < COMMAND_TYPE_COUNT_; type++) {
         const struct command c = value_command(&a, (enum command_type)type);
         CHECK(status_is_ok(command_encode(&c, &out)));

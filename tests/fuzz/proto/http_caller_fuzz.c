@@ -26,7 +26,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         struct invoke v = {.user = way % 2 == 0 ? "" : "function/a",
                            .body_follows = way >= 2,
                            .payload = bytes_of(data, size)};
-        struct buffer once = {0}, twice = {0};
+        struct buffer once = {}, twice = {};
         if (status_is_ok(http_caller_write(&v, &once, NULL))) {
             v.payload = bytes_of(once.data, once.size);
             CHECK(once.size <= size + HTTP_CALLER_BYTES_MAX);

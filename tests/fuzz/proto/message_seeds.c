@@ -6,8 +6,8 @@
 
 void seeds_make(void)
 {
-    struct arena a = {0};
-    struct buffer out = {0};
+    struct arena a = {};
+    struct buffer out = {};
     for (int type = MESSAGE_NONE + 1; type < MESSAGE_TYPE_COUNT_; type++) {
         const struct message m = value_message(&a, (enum message_type)type);
         CHECK(status_is_ok(message_encode(&m, &out)));

@@ -15,7 +15,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         CHECK(!whole);
         return 0;
     }
-    struct buffer copy = {0};
+    struct buffer copy = {};
     uint64_t sum = 0;
     for (uint32_t n = part_list_count(r.rest); n >= 1; n--) {
         const struct part_entry e = part_list_get(r.rest, n);

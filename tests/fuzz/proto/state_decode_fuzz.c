@@ -13,7 +13,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct errmsg msg = {.text = ""};
     struct state m, back;
     if (status_is_ok(state_decode(bytes_of(data, size), &a, &m, &msg))) {
-        struct buffer out = {0};
+        struct buffer out = {};
         CHECK(status_is_ok(state_encode(&m, &out)));
         CHECK(status_is_ok(state_decode(bytes_of(out.data, out.size), &b, &back, &msg)));
         CHECK(state_equal(&m, &back));

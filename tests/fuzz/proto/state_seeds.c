@@ -6,8 +6,8 @@
 
 void seeds_make(void)
 {
-    struct arena a = {0};
-    struct buffer out = {0};
+    struct arena a = {};
+    struct buffer out = {};
     const struct state s = value_state(&a);
     CHECK(status_is_ok(state_encode(&s, &out)));
     seed_put("whole", bytes_of(out.data, out.size));

@@ -35,7 +35,7 @@ static void function_check(const struct workload *w, const struct workload_funct
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct workload w = {0};
+    struct workload w = {};
     struct errmsg msg = {""};
     if (status_is_ok(files_read(&w, bytes_of(data, size), &msg))) {
         CHECK(w.seconds >= 1 && w.seconds <= WORKLOAD_SECONDS_MAX);

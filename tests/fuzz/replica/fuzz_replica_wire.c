@@ -25,7 +25,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     }
     CHECK(peeked && head.type == m.type); /* Nothing reaches libraft without being judged. */
-    struct buffer again = {0};
+    struct buffer again = {};
     if (status_is_ok(put_again(&again, &m))) {
         CHECK(bytes_equal(bytes_of(again.data, again.size), bytes_of(data, size)));
     }

@@ -9,7 +9,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct bytes inner;
     size_t half = size > 0 ? data[0] % size : 0;
-    struct buffer items[2] = {0}, stored = {0};
+    struct buffer items[2] = {}, stored = {};
     const struct parts parts = {.items = items, .count = 2, .bytes = half};
     uint8_t head[SNAPSHOT_HEAD_BYTES];
     if (status_is_ok(snapshot_unwrap(bytes_of(data, size), &inner))) {

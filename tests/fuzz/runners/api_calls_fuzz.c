@@ -63,7 +63,7 @@ static void answer(struct world *w, uint64_t *open, struct bytes output)
         a.flags = turn % 3 == 0 ? RUNNER_ANSWER_CREDIT : RUNNER_ANSWER_ITEM;
         a.data = turn % 3 == 0 ? output : w->response;
     }
-    struct buffer data = {0};
+    struct buffer data = {};
     struct runner_frame frame;
     if (turn % 11 != 10 && status_is_ok(runner_answer_encode(&a, &data, &frame))) {
         *open = goes_on ? *open : 0;

@@ -24,8 +24,8 @@ static void stream_read(struct bytes stream)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct arena a = {0};
-    struct buffer again = {0};
+    struct arena a = {};
+    struct buffer again = {};
     struct exec_message m, back;
     struct errmsg msg = {.text = ""};
     if (status_is_ok(exec_message_decode(bytes_of(data, size), &a, &m, &msg))) {

@@ -33,8 +33,8 @@ static void round_trip(const struct runner_frame *frame)
 {
     struct runner_split split;
     CHECK(status_is_ok(runner_split_init(&split, frame, NULL)));
-    struct runner_frames again = {0};
-    struct runner_frame out = {0};
+    struct runner_frames again = {};
+    struct runner_frame out = {};
     bool complete = false;
     uint8_t packet[RUNNER_PACKET_BYTES_MAX]; /* out borrows from it */
     while (!runner_split_done(&split)) {
@@ -78,13 +78,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static uint8_t largest[RUNNER_PACKET_BYTES_MAX];
     struct reader r = reader_of(bytes_of(data, size));
-    struct runner_frames frames = {0};
-    struct bytes bundle = {0};
+    struct runner_frames frames = {};
+    struct bytes bundle = {};
     while (bundle.size > 0 || (r.rest.size > 0 && !r.failed)) {
         struct bytes packet = next_unbundled(&r, &bundle, largest);
-        struct runner_frame frame = {0};
+        struct runner_frame frame = {};
         bool complete = false;
-        struct errmsg msg = {0};
+        struct errmsg msg = {};
         struct status s = runner_frames_take(&frames, packet, &frame, &complete, &msg);
         CHECK(frames.open_count <= RUNNER_FRAMES_OPEN_MAX);
         CHECK_IMPLIES(!status_is_ok(s), !complete);

@@ -246,7 +246,7 @@ static void step_call(struct core_world *w, uint8_t a, uint8_t b)
                                       .is_get = (b & 8) != 0,
                                       .session = a / 128U,
                                       .claims = b % 4 == 3 ? w->invokes[b / SEEN].invocation
-                                                           : (struct id128){0}}});
+                                                           : (struct id128){}}});
 }
 
 static void step_permit(struct core_world *w, uint8_t a, uint8_t b)
@@ -390,7 +390,7 @@ static void step_exec(struct core_world *w, uint8_t a, uint8_t b)
 static struct core_world *begin(void)
 {
     struct core_world *w = core_world_new();
-    seen = (struct observed){0};
+    seen = (struct observed){};
     w->observe = observe;
     core_world_submit(w, (struct command){.type = COMMAND_NAMESPACE_PUT,
                                           .command_namespace_put = {.name = "team", .owner = ""}});
@@ -421,7 +421,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct reader in = reader_of(bytes_of(data, size));
     for (unsigned i = 0; i < FUZZ_STEPS_MAX && in.rest.size >= 3; i++) {
         const uint8_t kind = reader_u8(&in) % STEP_KINDS, a = reader_u8(&in), b = reader_u8(&in);
-        struct arena arena = {0};
+        struct arena arena = {};
         struct message m;
         if (kind > CLUSTER) {
             core_world_do(w, (enum world_step)(kind - CLUSTER), a, b);
@@ -475,7 +475,7 @@ static void builder_seeds(void)
     const struct message install = {.type = MESSAGE_SPAWN,
                                     .request = 1,
                                     .spawn = {.function = functions[INSTALLER], .hold = HOLD_EXEC}};
-    struct buffer out = {0};
+    struct buffer out = {};
     for (const struct message *m = messages; m < messages + sizeof messages / sizeof *m; m++) {
         STEPS(&out, BUILDING);
         step_message_put(&out, FROM_BUILDER, 0, &install);
@@ -495,7 +495,7 @@ static void builder_seeds(void)
 
 void seeds_make(void)
 {
-    struct buffer out = {0};
+    struct buffer out = {};
     STEPS(&out, GRANTED, {RECORD, 0, CALL_BEGUN}, {RECORD, 0, CALL_ENDED},
           {CALL, AS(INVOKER, PRIVATE), ROUTING_ASK}, {CALL, AS(INVOKER, PRIVATE), SEEN + 3},
           {RECORD, 193, CALL_BEGUN | CALL_TRIED | CALL_STREAMS}, WAIT, {RECORD, 193, CALL_LEFT},
@@ -510,7 +510,7 @@ void seeds_make(void)
     seed_end("gateway", "permits", &out);
     CHECK(seen.permits == 2 && seen.grants == 1);
     for (int type = MESSAGE_NONE + 1; type < MESSAGE_TYPE_COUNT_; type++) {
-        struct arena a = {0};
+        struct arena a = {};
         const struct message m = value_message(&a, (enum message_type)type);
         const bool of_user = roles_may_send(ROLE_USER, m.type),
                    records = m.type == MESSAGE_CALL_RECORDS;

@@ -71,8 +71,8 @@ static struct function_spec whole_spec(struct arena *a)
 
 static void deploy_seed(void)
 {
-    struct arena a = {0};
-    struct buffer out = {0};
+    struct arena a = {};
+    struct buffer out = {};
     struct function_spec spec = whole_spec(&a);
     struct image_spec image = {.name = "base",
                                .digest = {{3}},
@@ -95,10 +95,10 @@ static void deploy_seed(void)
 /* Each message that reaches the core, from its user or agent. */
 static void message_seeds(void)
 {
-    struct arena a = {0};
+    struct arena a = {};
     for (int type = MESSAGE_NONE + 1; type < MESSAGE_TYPE_COUNT_; type++) {
         const struct message m = value_message(&a, (enum message_type)type);
-        struct buffer out = {0};
+        struct buffer out = {};
         if (!core_world_takes(m.type)) {
             continue;
         }
@@ -126,7 +126,7 @@ static void settings_seed(void)
                                               {"tenant.u1.rate", "0.5/s"},
                                               {"tenant.u1.running", "1"},
                                               {"tenant.default.weight", "3"}};
-    struct buffer out = {0};
+    struct buffer out = {};
     for (size_t i = 0; i < sizeof settings / sizeof settings[0]; i++) {
         struct pair value = {.key = "value", .value = settings[i][1]};
         const struct message m = {
@@ -186,7 +186,7 @@ static void machines_check(const struct buffer *steps)
 /* A pool with every setting, and a runner that reports a list, a new machine and an error. */
 static void pool_seed(void)
 {
-    struct buffer out = {0};
+    struct buffer out = {};
     STEPS(&out, {STEP_ADMIN, 21, 0}); /* cluster.finalize */
     POOL_ADMIN(&out, "pool.set", ARG("min", "2"), ARG("max", "4"), ARG("spare", "99%"),
                ARG("boot_max", "90s"), ARG("idle", "1s"), ARG("max_age", "1m"), ARG("cpu", "2"),
@@ -222,7 +222,7 @@ static void stream_seed(void)
     const struct message call = {
         .type = MESSAGE_CALL, .request = 1000, .call = {.stream = STREAM_ALL}};
     const struct message credit = {.type = MESSAGE_CREDIT, .credit = {.until = UINT64_MAX}};
-    struct buffer out = {0};
+    struct buffer out = {};
     step_message_put(&out, USER, AIM_FIRST, &call);
     STEPS(&out, {STEP_WAIT, 0, 40}, {STEP_READY, 0, 1});
     step_message_put(&out, AGENT, AIM_FIRST, &items);
@@ -240,7 +240,7 @@ static void stream_seed(void)
 
 void seeds_make(void)
 {
-    struct buffer out = {0};
+    struct buffer out = {};
     STEPS(&out, {STEP_CALL, 0, 200}, {STEP_WAIT, 0, 40}, {STEP_READY, 0, 1}, {STEP_READY, 1, 1},
           {STEP_RESULT, 0, 0}, {STEP_CALL, 0, 100}, {STEP_RESULT, 1, 8}, {STEP_CALL, 0, 10},
           {STEP_WAIT, 0, 20}, {STEP_ENDED, 1, 0}, {STEP_ASK, 16, 0}, {STEP_ASK, 4, 0});

@@ -54,7 +54,7 @@ static void use(struct core_world *w)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static struct buffer example;
-    struct buffer state = {0};
+    struct buffer state = {};
     struct reader in = reader_of(bytes_of(data, size));
     if (example.size == 0) {
         core_world_example(&example);

@@ -30,13 +30,13 @@ static uint64_t random_number(void *data)
 static void restore_again(struct core *c, struct core_time now)
 {
     const struct core_env env = {.send = send, .propose = propose, .random = random_number};
-    const struct core_config config = {0};
+    const struct core_config config = {};
     struct core *other = core_new(&env, &config);
     struct core_pin *pin = core_pin(c);
     CHECK(other != NULL);
     CHECK(pin != NULL);
-    struct parts parts = {0};
-    struct buffer whole = {0};
+    struct parts parts = {};
+    struct buffer whole = {};
     struct errmsg msg = {.text = ""};
     CHECK(status_is_ok(core_pin_encode(pin, &parts)));
     core_unpin(c, pin);
@@ -54,7 +54,7 @@ static void restore_again(struct core *c, struct core_time now)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct core_env env = {.send = send, .propose = propose, .random = random_number};
-    const struct core_config config = {0};
+    const struct core_config config = {};
     const struct core_time now = {.mono_us = 1000000, .unix_ms = 1700000000000};
     struct core *c = core_new(&env, &config);
     CHECK(c != NULL);

@@ -4,7 +4,7 @@
 
 void seeds_make(void)
 {
-    struct buffer state = {0};
+    struct buffer state = {};
     core_world_example(&state);
     seed_put("worked", bytes_of(state.data, state.size));
     buffer_close(&state);

@@ -111,7 +111,7 @@ static void commit(struct core_world *w)
     struct core_time late = {w->now.mono_us, w->now.unix_ms + REPLICA_LATE_MS};
     for (size_t i = 0; i < w->pending_count; i++) {
         struct proposal p = w->pending[i];
-        struct arena a = {0};
+        struct arena a = {};
         struct command c;
         CHECK(status_is_ok(command_decode(bytes_of(p.command.data, p.command.size), &a, &c, NULL)));
         w->index++;
@@ -347,10 +347,10 @@ static void hand_on(struct core_world *w, uint64_t peer, struct message *m)
         return;
     }
     if (m->type == MESSAGE_SPAWN) {
-        m->spawn.payload_ref = (struct digest){{0}};
+        m->spawn.payload_ref = (struct digest){};
         m->spawn.payload_bytes = 0;
     } else if (m->type == MESSAGE_RESULT) {
-        m->result.output_ref = (struct digest){{0}};
+        m->result.output_ref = (struct digest){};
         m->result.output_bytes = 0;
     }
     receive(w, peer, m);
@@ -368,7 +368,7 @@ static void say(struct core_world *w, struct reader *in)
 {
     uint64_t peer = 1 + reader_u8(in) % WORLD_PEERS;
     uint8_t aim = reader_u8(in);
-    struct arena a = {0};
+    struct arena a = {};
     struct message m;
     if (step_message_read(in, &a, &m) &&
         roles_may_send(is_agent(peer) ? ROLE_AGENT : ROLE_USER, m.type)) {
@@ -799,7 +799,7 @@ struct core_world *core_world_new(void)
                                  .isolation_failed = env_isolation_failed,
                                  .admitted = core_world_admitted};
     const struct core_env silent = {.send = silent_send, .payload_dropped = env_payload_dropped};
-    const struct core_config config = {0};
+    const struct core_config config = {};
     w->core = mem_must(core_new(&env, &config));
     w->replica = mem_must(core_new(&silent, &config));
     w->now = (struct core_time){10000000, 1700000000000};
@@ -859,7 +859,7 @@ struct status core_world_restore(struct core_world *w, struct bytes state, struc
 void core_world_snapshot(const struct core_world *w, struct buffer *out)
 {
     struct core_pin *pin = mem_must(core_pin(w->core));
-    struct parts parts = {0};
+    struct parts parts = {};
     CHECK(status_is_ok(core_pin_encode(pin, &parts)));
     core_unpin(w->core, pin);
     for (size_t i = 0; i < parts.count; i++) {
@@ -909,7 +909,7 @@ static void compare(struct core_world *w)
     const struct catalog *there = core_catalog(w->replica);
     uint64_t digest = catalog_digest(core_catalog(w->core));
     CHECK(catalog_digest(there) == digest);
-    struct buffer snapshot = {0};
+    struct buffer snapshot = {};
     core_world_snapshot(w, &snapshot);
     CHECK(status_is_ok(
         core_restore(w->replica, w->now, bytes_of(snapshot.data, snapshot.size), NULL)));

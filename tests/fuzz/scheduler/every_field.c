@@ -12,7 +12,7 @@ enum { VALUES = 12, JOB_FRAMES = 128 };
 
 int main(void)
 {
-    struct buffer example = {0};
+    struct buffer example = {};
     unsigned runs = 0;
     core_world_example(&example);
     const struct bytes state = bytes_of(example.data, example.size);

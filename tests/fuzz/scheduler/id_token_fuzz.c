@@ -23,7 +23,7 @@ static void verify(const struct sso_options *options, struct bytes text, struct 
                                          .nonce = "n",
                                          .now_s = 1700000000,
                                          .userinfo = userinfo_fetch};
-    struct id_token token = {0};
+    struct id_token token = {};
     struct errmsg msg = {.text = ""};
     struct name name;
     const struct status s = id_token_verify(text, &rules, &token, &msg);
@@ -59,7 +59,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const uint8_t *end = memchr(data, '\n', size);
     const size_t line = end == NULL ? size : (size_t)(end - data);
     verify(&options, bytes_of(data, line), bytes_of(data + line, size - line));
-    struct buffer token = {0};
+    struct buffer token = {};
     signer_sign(key, "ES256", bytes_of(data, size), &token);
     verify(&options, bytes_of(token.data, token.size), bytes_of(keys.data, keys.size));
     buffer_close(&token);

@@ -19,7 +19,7 @@ static bool skips_none(const void *data, const struct log_entry *e)
 
 static void request_check(const struct log_store *s, const struct stored_log *log, struct logs r)
 {
-    struct buffer extents = {0};
+    struct buffer extents = {};
     struct log_data list, piece;
     r.instance = log->instance;
     r.max_bytes = READ_BYTES;
@@ -47,7 +47,7 @@ static void log_check(const struct log_store *s, const struct stored_log *log)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct message m;
     struct log_store s = {.bytes_max = 8 * LOG_STORE_LOG_BYTES_MIN};
     if (status_is_ok(message_decode(bytes_of(data, size), &a, &m, NULL)) &&
@@ -84,7 +84,7 @@ void seeds_make(void)
                              .attempts_count = 2};
     const struct message m = {.type = MESSAGE_STORED_LOGS,
                               .stored_logs = {.logs = &log, .logs_count = 1}};
-    struct buffer encoded = {0};
+    struct buffer encoded = {};
     CHECK(status_is_ok(message_encode(&m, &encoded)));
     seed_put("one_log", bytes_of(encoded.data, encoded.size));
     buffer_close(&encoded);

@@ -11,7 +11,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     static const char own[] = "{daemon=\"n1\",role=\"agent\"";
     static const char other[] = "{daemon=\"s1\",role=\"scheduler\"";
     struct metrics_merge m = {.bytes_max = 16 << 10};
-    struct buffer out = {0};
+    struct buffer out = {};
     struct errmsg msg = {.text = ""};
     for (int i = 0; i < 4; i++) {
         size_t before = m.bytes;

@@ -12,7 +12,7 @@ static void on_step(void *data, const struct series_step *step)
 
 static void copy_check(struct series *s, enum series_form form)
 {
-    struct buffer copy = {0};
+    struct buffer copy = {};
     CHECK(status_is_ok(series_encode(s, form, &copy)));
     CHECK(status_is_ok(series_decode(s, bytes_of(copy.data, copy.size))));
     buffer_close(&copy);
@@ -20,7 +20,7 @@ static void copy_check(struct series *s, enum series_form form)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct series s = {0};
+    struct series s = {};
     struct series_step step = {.values = {[SERIES_CALLS] = 1}};
     if (status_is_ok(series_decode(&s, bytes_of(data, size)))) {
         step.number = s.tiers[0].last + size;

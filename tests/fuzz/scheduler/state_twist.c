@@ -66,7 +66,7 @@ PARTS(TWISTER)
 static struct status twist_frame(struct bytes frame, bool first, struct twist *t,
                                  struct buffer *out)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct state state;
     struct state_job job;
     struct status s =
@@ -86,7 +86,7 @@ static struct status twist_frame(struct bytes frame, bool first, struct twist *t
 static unsigned fields_of(struct bytes frame, bool first)
 {
     struct twist count = {.at = UINT32_MAX};
-    struct buffer same = {0};
+    struct buffer same = {};
     struct status s = twist_frame(frame, first, &count, &same);
     buffer_close(&same);
     return status_is_ok(s) ? count.seen : 1;
@@ -114,7 +114,7 @@ unsigned state_twist_fields(struct bytes state, size_t frame)
 
 void state_twist(struct bytes state, struct reader *in, struct buffer *out)
 {
-    struct buffer frames[FRAMES_MAX] = {0};
+    struct buffer frames[FRAMES_MAX] = {};
     struct reader r = reader_of(state);
     size_t count = 0;
     for (; count < FRAMES_MAX && r.rest.size > 0; count++) {
@@ -125,7 +125,7 @@ void state_twist(struct bytes state, struct reader *in, struct buffer *out)
         uint8_t which = reader_u8(in);
         struct twist t = {.at = reader_u16(in), .how = reader_u8(in)};
         size_t n = which < 128 ? 0 : which % 128 % count;
-        struct buffer changed = {0};
+        struct buffer changed = {};
         struct bytes frame = bytes_of(frames[n].data, frames[n].size);
         t.at %= fields_of(frame, n == 0);
         if (status_is_ok(twist_frame(frame, n == 0, &t, &changed))) {

@@ -9,7 +9,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct buffer once = {0}, twice = {0};
+    struct buffer once = {}, twice = {};
     struct errmsg msg = {.text = ""};
     if (status_is_ok(tenant_metrics_filter(bytes_of(data, size), &once, &msg)) && once.size > 0) {
         const struct bytes text = bytes_of(once.data, once.size);

@@ -38,7 +38,7 @@ static void file_write(const char *path, struct bytes content)
 /* right: the file was written by us. */
 static void data_keys(const char *path, struct bytes content, bool right)
 {
-    struct buffer out = {0};
+    struct buffer out = {};
     struct errmsg msg = {""};
     struct status s = keys_file_read(path, &out, &msg);
     judged(s, &msg);
@@ -53,7 +53,7 @@ static void cluster_key(const char *path, struct bytes wrapped)
     static const struct seal_key key = {{'f', 'u', 'z', 'z'}};
     char from[PATH_BYTES + sizeof WRAP_FROM_FILE];
     struct cluster_key *c = NULL;
-    struct buffer out = {0};
+    struct buffer out = {};
     struct seal_key back;
     struct errmsg msg = {""};
     (void)snprintf(from, sizeof from, WRAP_FROM_FILE "%s", path);

@@ -15,7 +15,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     static const struct digest digest = {{'d'}};
     struct keyring *ring = keyring_new();
     struct sealer *sealer = mem_must(sealer_new());
-    struct buffer plain = {0};
+    struct buffer plain = {};
     CHECK(ring != NULL && status_is_ok(keyring_put(ring, 1, &key)));
     size_t key_size = size > 0 ? data[0] : 0;
     if (size > 0 && key_size < size) {

@@ -15,7 +15,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     static struct chunk_sealer *c;
     c = c != NULL ? c : mem_must(chunk_sealer_new()); /* Once: it costs more than a chunk. */
     struct reader r = reader_of(bytes_of(data, size));
-    struct buffer sealed = {0};
+    struct buffer sealed = {};
     size_t length = reader_u32(&r) % SNAPSHOT_CHUNK_BYTES + 1;
     uint8_t *content = mem_must(mem_zalloc(2, length)); /* of its size, so that asan sees the end */
     if (status_is_ok(chunk_unpack(c, r.rest, content, length))) {

@@ -70,7 +70,7 @@ static void manifest_read(struct world *w, struct reader *in)
 static bool fetch_begin(struct world *w)
 {
     static const struct file_id id = {{1}};
-    struct buffer file = {0};
+    struct buffer file = {};
     struct errmsg msg = {""};
     CHECK(status_is_ok(snapshot_manifest_seal(&w->secret, &id, &w->manifest, &file, &msg)));
     struct status s =
@@ -83,7 +83,7 @@ static bool fetch_begin(struct world *w)
 static void chunk_send(struct world *w, enum step kind, uint8_t number)
 {
     uint32_t count = (uint32_t)w->manifest.chunks_count, of = number;
-    struct buffer sealed = {0};
+    struct buffer sealed = {};
     struct errmsg msg = {""};
     if (count > 0) {
         of = kind == STEP_OTHER ? (number + 1U) % count : number % count;
@@ -109,7 +109,7 @@ static void use(const struct world *w)
 {
     const struct digest *name = &w->manifest.info.name;
     struct snapshot_content c = SNAPSHOT_CONTENT_NONE;
-    struct buffer out = {0};
+    struct buffer out = {};
     struct errmsg msg = {""};
     CHECK(status_is_ok(snapshot_store_verify(w->store, name, NULL, &msg)));
     CHECK(status_is_ok(snapshot_store_get(w->store, name, NULL, &c, &msg)));

@@ -11,7 +11,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static struct snapshot_key key;
     static struct snapshot_key back;
-    struct buffer json = {0};
+    struct buffer json = {};
     struct errmsg msg = {""};
     if (!status_is_ok(snapshot_key_decode(bytes_of(data, size), &key, &msg))) {
         CHECK(msg.text[0] != '\0');

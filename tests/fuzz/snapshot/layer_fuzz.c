@@ -21,7 +21,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     CHECK(!status_is_ok(layer_image_verify(fd, &bytes, &msg)) || bytes <= size);
     CHECK(ftruncate(fd, 0) == 0);
 
-    struct layer_listing listing = {0};
+    struct layer_listing listing = {};
     struct reader r = reader_of(bytes_of(data, size));
     const struct bytes entries = reader_bytes(&r, reader_u8(&r) * sizeof(struct layer_entry));
     CHECK(status_is_ok(buffer_append(&listing.entries, entries.data, entries.size)));

@@ -13,8 +13,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static void manifest_use(const struct store_secret *secret, struct snapshot_manifest *m)
 {
     static const struct file_id id = {{1}};
-    struct snapshot_manifest back = {0};
-    struct buffer file = {0};
+    struct snapshot_manifest back = {};
+    struct buffer file = {};
     struct errmsg msg = {""};
     for (size_t i = 0; i < m->chunks_count; i++) {
         const struct stored_chunk *c = &m->chunks[i];
@@ -38,7 +38,7 @@ static struct status ranges_read(const struct store_secret *secret, uint8_t kind
 {
     static const struct file_id id = {{1}};
     struct snapshot_range *ranges = NULL;
-    struct buffer file = {0};
+    struct buffer file = {};
     size_t wanted = from.size / sizeof *ranges, count = 0;
     struct bytes bytes = from;
     if (kind == 'p') {
@@ -58,7 +58,7 @@ static struct status ranges_read(const struct store_secret *secret, uint8_t kind
 static struct status records_read(const struct store_secret *secret, uint8_t kind,
                                   struct bytes from, struct errmsg *msg)
 {
-    struct snapshot_manifest m = {0};
+    struct snapshot_manifest m = {};
     struct index_row *rows = NULL;
     size_t count = 0;
     struct status s;

@@ -216,7 +216,7 @@ static char *request_line_check(char *head, const struct http_request *r)
 
 static void request_check(const struct http_request *r, const struct function_header_rules *rules)
 {
-    struct buffer out = {0};
+    struct buffer out = {};
     size_t hosts = 0, lengths = 0, length = 0;
     world.reserved = 0;
     CHECK(status_is_ok(function_request_write(r, rules, &out)) && out.size <= world.reserved);
@@ -259,7 +259,7 @@ static void shared_host_check(const struct http_request *r, const struct http_re
 {
     struct function_header_rules rules = *(const struct function_header_rules *)r->data;
     struct http_header headers[HTTP_RESPONSE_HEADERS_MAX];
-    struct buffer text = {0};
+    struct buffer text = {};
     size_t count = 0;
     function_header_rules_share_host(&rules, UINT16_MAX, "f");
     request_check(r, &rules);
@@ -279,7 +279,7 @@ static void on_proxied(struct http_request *r)
 {
     struct http_response response;
     struct http_header headers[HTTP_RESPONSE_HEADERS_MAX];
-    struct buffer text = {0};
+    struct buffer text = {};
     size_t count = 0;
     request_check(r, r->data);
     http_response_init(&response, false);
@@ -454,7 +454,7 @@ static void on_wake(struct http_session *s)
 static void connection_play(const struct http_config *config)
 {
     static struct http_shared shared;
-    struct http_session s = {0};
+    struct http_session s = {};
     http_shared_init(&shared, config, on_wake);
     CHECK(status_is_ok(
         http_session_open(&s, &shared, has(SECURE) && has(HTTP2) ? &http_h2 : &http_h1,

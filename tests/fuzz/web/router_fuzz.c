@@ -477,7 +477,7 @@ static unsigned play(struct bytes input)
     step_link(&w, 1, 1);
     for (unsigned i = 0; i < FUZZ_STEPS_MAX && in.rest.size >= 3; i++) {
         const uint8_t kind = reader_u8(&in) % STEP_KINDS, a = reader_u8(&in), b = reader_u8(&in);
-        struct arena arena = {0};
+        struct arena arena = {};
         struct message m;
         if (kind != SAY) {
             steps[kind](&w, a, b);
@@ -516,7 +516,7 @@ void seeds_make(void)
     static const enum message_type types[] = {
         MESSAGE_RESULT,     MESSAGE_ITEMS,        MESSAGE_CREDIT,      MESSAGE_SLOT_GRANT,
         MESSAGE_CALL_REPLY, MESSAGE_ROUTE_UPDATE, MESSAGE_ROUTER_NEWS, MESSAGE_PERMITS};
-    struct buffer out = {0};
+    struct buffer out = {};
     STEPS(&out, WARM, {START, 64, 0}, {RESULT, 0, STATUS_CRASHED}, {GRANT, 0, 0},
           {RESULT, 0, STATUS_LIMIT}, {GRANT, 8, 0}, {RESULT, 0, 0}, {RESULT, 8, 0});
     seed_end("retries", &out, 2);
@@ -530,7 +530,7 @@ void seeds_make(void)
           {PERMITS, 3, 3}, {WAIT, 100, 0}, {WAIT, 0, 80}, {CANCEL, 1, 0});
     seed_end("revoked", &out, 1);
     for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {
-        struct arena a = {0};
+        struct arena a = {};
         const struct message m = value_message(&a, types[i]);
         STEPS(&out, WARM, {START, 0, 8}, {START, 2, 0}, {WAIT, 100, 0});
         step_message_put(&out, i < 3 ? 0 : 2, i < 3 ? AGENT : LEADER, &m);

@@ -83,7 +83,7 @@ static void body_read(struct bytes text, struct arena *a)
 
 static void text_write(struct bytes text, struct arena *a)
 {
-    struct json_out o = {0};
+    struct json_out o = {};
     json_out_string(&o, NULL, text);
     json_t *second = second_read(json_out_bytes(&o));
     CHECK(json_is_string(second) && string_is(second, text) == json_is_text(text));
@@ -99,7 +99,7 @@ static void text_write(struct bytes text, struct arena *a)
 
 static void query_read(const char *query, struct arena *a)
 {
-    struct params p = {0};
+    struct params p = {};
     struct errmsg msg = {.text = ""};
     CHECK(status_is_ok(params_read(&p, ~(param_set)0, query, a, &msg)) || msg.text[0] != '\0');
     for (unsigned i = 0; i < PARAMS_COUNT; i++) {
@@ -114,7 +114,7 @@ static void requests_read(struct bytes text, const char *query, struct arena *a)
 {
     const struct json_in *v = NULL;
     struct message m;
-    struct json_out o = {0};
+    struct json_out o = {};
     struct errmsg msg = {.text = ""};
     CHECK(status_is_ok(message_json_read_query(query, "why", a, &m, &msg)) || msg.text[0] != '\0');
     if (!status_is_ok(json_in_parse(text, a, &v, NULL)) || v->kind != JSON_IN_OBJECT) {
@@ -135,7 +135,7 @@ static void requests_read(struct bytes text, const char *query, struct arena *a)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct arena a = {0};
+    struct arena a = {};
     const char *ended = arena_text(&a, size > 0 ? (const char *)data : "", size);
     const struct bytes text = bytes_of(size > 0 ? (const void *)data : "", size);
     CHECK(ended != NULL);

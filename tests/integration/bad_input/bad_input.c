@@ -16,7 +16,7 @@
 
 static struct status load_manifest(const char *path, struct errmsg *msg)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct manifest_functions all;
     struct status s = manifest_load(path, &a, &all, msg);
     arena_close(&a);

@@ -98,7 +98,7 @@ static long do_fspick(const struct attempt *a)
 static long do_mount_setattr(const struct attempt *a)
 {
     (void)a;
-    uint64_t attr[4] = {0};
+    uint64_t attr[4] = {};
     return syscall(SYS_mount_setattr, AT_FDCWD, "/", 0, attr, sizeof attr);
 }
 
@@ -188,7 +188,7 @@ static long do_perf(const struct attempt *a)
 static long do_io_uring(const struct attempt *a)
 {
     (void)a;
-    char params[120] = {0};
+    char params[120] = {};
     return syscall(SYS_io_uring_setup, 1, params);
 }
 
@@ -245,7 +245,7 @@ static long do_prctl_mm(const struct attempt *a)
 static long do_module(const struct attempt *a)
 {
     (void)a;
-    char nothing[8] = {0};
+    char nothing[8] = {};
     return passed(syscall(SYS_init_module, nothing, 1, ""), ENOEXEC, EFAULT);
 }
 
@@ -324,7 +324,7 @@ static long do_memory_policy(const struct attempt *a)
 
 static long do_handle(const struct attempt *a)
 {
-    char space[256] = {0};
+    char space[256] = {};
     int mount_id = 0;
     struct file_handle *handle = (struct file_handle *)space;
     handle->handle_bytes = 128;
@@ -340,7 +340,7 @@ static long do_handle(const struct attempt *a)
 static long do_guessed_handle(const struct attempt *a)
 {
     (void)a;
-    char space[64] = {0};
+    char space[64] = {};
     struct file_handle *handle = (struct file_handle *)space;
     handle->handle_bytes = 8;
     handle->handle_type = 1;

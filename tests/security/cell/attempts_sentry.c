@@ -538,7 +538,7 @@ static long do_killed_callers(const struct attempt *a)
         if (pid == 0) {
             for (;;) {
                 (void)try_open("/proc/meminfo", O_RDONLY);
-                (void)sysinfo(&(struct sysinfo){0});
+                (void)sysinfo(&(struct sysinfo){});
             }
         }
         (void)sched_yield();
@@ -584,7 +584,7 @@ static long do_signal_storm(const struct attempt *a)
     long good = 0;
     for (long i = 0; i < a->a / repeats_one_in; i++) {
         atomic_store(begun, i + 1);
-        long result = i % 2 == 0 ? try_open("/etc/hosts", O_RDONLY) : sysinfo(&(struct sysinfo){0});
+        long result = i % 2 == 0 ? try_open("/etc/hosts", O_RDONLY) : sysinfo(&(struct sysinfo){});
         good += result == 0 || errno == EINTR ? 1 : 0;
     }
     (void)kill(pid, SIGKILL);

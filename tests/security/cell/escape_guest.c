@@ -264,7 +264,7 @@ static void serve(int listener)
         int peer = accept(listener, NULL, NULL);
         int folder = open(bait.folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
         char byte = 'x';
-        char control[CMSG_SPACE(sizeof(int))] = {0};
+        char control[CMSG_SPACE(sizeof(int))] = {};
         struct iovec data = {.iov_base = &byte, .iov_len = 1};
         struct msghdr message = {.msg_iov = &data,
                                  .msg_iovlen = 1,

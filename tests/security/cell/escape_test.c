@@ -315,7 +315,7 @@ static void mount_points_in_the_code_stay_in_the_cell(void **state)
                                           "/app/../../../../tmp/x"};
     for (size_t i = 0; i < sizeof targets / sizeof targets[0]; i++) {
         struct harness h;
-        struct cell_mount mounts[3] = {0};
+        struct cell_mount mounts[3] = {};
         struct stat before;
         struct stat after;
         cell_prepare(w, &h, "list", NULL);
@@ -502,7 +502,7 @@ static void a_mount_point_that_becomes_a_link_stays_in_the_cell(void **state)
     assert_true(racer > 0);
     for (int i = 0; i < RACES; i++) {
         struct harness h;
-        struct cell_mount mounts[3] = {0};
+        struct cell_mount mounts[3] = {};
         cell_prepare(w, &h, "list", NULL);
         memcpy(mounts, w->mounts, sizeof w->mounts);
         (void)snprintf(mounts[2].source, sizeof mounts[2].source, "/usr/share");

@@ -322,7 +322,7 @@ static unsigned workers_reap(pid_t workers[WORKERS], const sigset_t *ended)
 /* Runs the workers with the seeds from `seed` on. */
 static void round_run(uint64_t seed, volatile uint64_t *count, const sigset_t *ended)
 {
-    pid_t workers[WORKERS] = {0};
+    pid_t workers[WORKERS] = {};
     unsigned started = 0, alive = 0;
     uint64_t calls = *count;
     for (long moved_ms = now_ms(); started < ROUND_WORKERS || alive > 0;) {

@@ -90,7 +90,7 @@ static bool is_harmless(const char *line, size_t size, bool user_0)
 static void guest_run(const struct bait_world *bait, struct harness *h, const char *verb,
                       const char *name, bool user_0)
 {
-    struct cell_mount mounts[MOUNTS] = {0};
+    struct cell_mount mounts[MOUNTS] = {};
     harness_open(h, verb, name);
     h->program = GVISOR_PROGRAM;
     h->deadline_ms = 400000; /* longer than one attempt may stall */

@@ -111,7 +111,7 @@ static void expect_reach(const char *path, bool gpu, const char *root, const cha
 static void expect_with_gpus(const char *const *patterns, const char *text)
 {
     for (; *patterns != NULL; patterns++) {
-        glob_t found = {0};
+        glob_t found = {};
         if (glob(*patterns, 0, NULL, &found) == 0) {
             expect_reach(found.gl_pathv[0], true, "", text);
             expect_reach(found.gl_pathv[0], true, IMAGE, text);

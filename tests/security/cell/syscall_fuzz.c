@@ -60,7 +60,7 @@ static bool group_is_gone(const char *group)
 /* The guest's last line, which is none of the noise that its workers made. */
 static void print_count(const struct cell_once *c)
 {
-    struct buffer text = {0};
+    struct buffer text = {};
     cell_once_read_log(c, &text);
     const char *line = text.size > 0 ? memmem(text.data, text.size, "\nfuzzed ", 8) : NULL;
     for (; line != NULL && line + 1 < (char *)text.data + text.size && line[1] != '\n'; line++) {

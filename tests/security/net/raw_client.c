@@ -164,7 +164,7 @@ bool raw_tls_wait_end(struct raw_client *c)
 bool raw_header(struct raw_client *c, uint32_t length, uint8_t kind, uint8_t flags,
                 uint64_t sequence)
 {
-    uint8_t header[HEADER_BYTES] = {0};
+    uint8_t header[HEADER_BYTES] = {};
     memcpy(header, &length, sizeof length);
     header[4] = kind;
     header[5] = flags;

@@ -182,7 +182,7 @@ static void the_disk_is_low_before_it_is_full(void **state)
 static void an_image_is_deleted_once_it_has_stayed_unnamed(void **state)
 {
     (void)state;
-    struct disk_owners owners = {0};
+    struct disk_owners owners = {};
     struct stored_item asked[STORED_ITEMS_MAX];
     answer("", 1);
     answer("lab/f", 2);

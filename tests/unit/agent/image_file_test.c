@@ -72,7 +72,7 @@ static uint32_t scan(struct fixture *f)
 {
     uint32_t count = 0;
     bool resumed;
-    struct buffer scratch = {0};
+    struct buffer scratch = {};
     assert_int_equal(
         image_file_prepare(f->folder, &f->image.digest, f->image.bytes, &resumed, &f->msg).code,
         STATUS_OK);
@@ -93,7 +93,7 @@ static enum status_code finish(struct fixture *f)
 
 static void fill(struct fixture *f)
 {
-    struct buffer chunk = {0};
+    struct buffer chunk = {};
     for (uint32_t i = 0; i < f->image.content.count; i++) {
         const struct image_chunk *c = &f->image.content.chunks[i];
         if (f->missing[i]) {

@@ -16,7 +16,7 @@ static void a_canceled_search_reads_nothing(void **state)
     (void)state;
     AUTO_CLOSE int root = open("/", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     atomic_bool cancel = true;
-    struct buffer text = {0};
+    struct buffer text = {};
     struct package_summary summary;
     assert_int_equal(package_search_node(root, &cancel, &text).code, STATUS_CANCELED);
     assert_true(

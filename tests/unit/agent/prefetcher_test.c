@@ -68,7 +68,7 @@ struct fetch_progress code_store_progress(const struct code_store *c, const stru
 {
     (void)c, (void)revision;
     fail();
-    return (struct fetch_progress){0};
+    return (struct fetch_progress){};
 }
 
 void code_store_forget(struct code_store *c, const struct digest *revision,
@@ -93,7 +93,7 @@ static void on_changed(void *data)
 static int setup(void **state)
 {
     (void)state;
-    t = (struct fixture){0};
+    t = (struct fixture){};
     const struct prefetcher_config config = {.changed = on_changed};
     return status_is_ok(prefetcher_open(&t.prefetcher, &config)) ? 0 : -1;
 }
@@ -110,7 +110,7 @@ static void order(uint8_t revision)
 {
     struct image_spec images[] = {{.digest = {{revision}}},
                                   {.digest = {{(uint8_t)(revision + 1)}}}};
-    struct pair sources[2] = {0};
+    struct pair sources[2] = {};
     const struct prefetch m = {.revision = {{revision}},
                                .function = "f",
                                .hold_ms = HOLD_MS,

@@ -404,7 +404,7 @@ void result_of_attempt(struct recording *r, unsigned invocation, uint32_t attemp
         .attempt = attempt,
         .code = (uint32_t)code,
         .message = code == STATUS_OK ? "" : text,
-        .output = code == STATUS_OK ? bytes_of(text, strlen(text)) : (struct bytes){0},
+        .output = code == STATUS_OK ? bytes_of(text, strlen(text)) : (struct bytes){},
     };
     agent_core_result(r->core, r->now_us, &result);
 }

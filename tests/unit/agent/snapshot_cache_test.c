@@ -39,7 +39,7 @@ static void frequent_use_outweighs_recent_use(void **state)
 {
     (void)state;
     struct snapshot_cache c = {.bytes_max = 200 * MIB};
-    struct snapshot s[3] = {0};
+    struct snapshot s[3] = {};
     assert_null(open_one(&c, &s[0], "often", 100));
     use(&c, &s[0], 3);
     assert_null(open_one(&c, &s[1], "once", 100));
@@ -51,7 +51,7 @@ static void a_large_snapshot_goes_before_a_small_one(void **state)
 {
     (void)state;
     struct snapshot_cache c = {.bytes_max = 200 * MIB};
-    struct snapshot s[3] = {0};
+    struct snapshot s[3] = {};
     assert_null(open_one(&c, &s[0], "small", 10));
     assert_null(open_one(&c, &s[1], "large", 190));
     assert_ptr_equal(open_one(&c, &s[2], "new", 10), &s[1]);
@@ -61,7 +61,7 @@ static void past_uses_fade(void **state)
 {
     (void)state;
     struct snapshot_cache c = {.bytes_max = 200 * MIB};
-    struct snapshot old = {0}, s[2 * SNAPSHOT_CACHE_USES_MAX + 4] = {0};
+    struct snapshot old = {}, s[2 * SNAPSHOT_CACHE_USES_MAX + 4] = {};
     assert_null(open_one(&c, &old, "old", 100));
     use(&c, &old, 100000);
     for (size_t k = 0; k < sizeof s / sizeof s[0]; k++) {
@@ -74,7 +74,7 @@ static void a_namespace_within_its_share_loses_nothing(void **state)
 {
     (void)state;
     struct snapshot_cache c = {.bytes_max = 400 * MIB};
-    struct snapshot quiet[2] = {0}, loud[20] = {0}, huge = {0};
+    struct snapshot quiet[2] = {}, loud[20] = {}, huge = {};
     assert_null(open_one(&c, &quiet[0], "quiet/f", 100));
     assert_null(open_one(&c, &quiet[1], "quiet/g", 100));
     for (size_t k = 0; k < 20; k++) {

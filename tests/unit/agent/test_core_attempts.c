@@ -425,7 +425,7 @@ static void results_wait_while_the_lease_is_lost(void **state)
     struct recording *r = *state;
     have_ready(r, 1, 2);
     receive_invoke(r, 1, 5, 1, 1, 60000);
-    agent_core_heartbeat(r->core, r->now_us, &(struct heartbeat){0});
+    agent_core_heartbeat(r->core, r->now_us, &(struct heartbeat){});
     recording_clear(r);
     r->now_us += SECOND_US + 1;
     result_of(r, 1, STATUS_OK, "one");

@@ -133,7 +133,7 @@ static void without_a_lease_results_are_kept_and_no_work_is_taken(void **state)
     recording_expect(r, "");
     receive_job(r, 1, 5, 2, 1, 1);
     recording_expect(r, "send 1 result v2.1 term=5 UNAVAILABLE the agent's lease has expired\n");
-    agent_core_heartbeat(r->core, r->now_us, &(struct heartbeat){0});
+    agent_core_heartbeat(r->core, r->now_us, &(struct heartbeat){});
     recording_clear(r);
     heartbeat_answer(r, 1, 1, STATUS_OK);
     recording_expect(r, "send 1 result v1.1 term=5 OK out\n");
@@ -263,7 +263,7 @@ static void see_lead(void *data, uint64_t peer, uint64_t term, const struct lead
 static void adopted_attempts_are_registered_with_their_term(void **state)
 {
     (void)state;
-    struct seen seen = {0};
+    struct seen seen = {};
     struct agent_core *core;
     const struct agent_core_config config = {.cpu_millis = 1000, .memory_bytes = 1000};
     const struct agent_env env = {.data = &seen, .send = see_register, .lead = see_lead};
@@ -364,7 +364,7 @@ static bool see_finished(void *data, uint64_t peer, const struct message *m)
 static void a_success_that_is_not_sent_yet_is_registered_as_finished(void **state)
 {
     (void)state;
-    struct seen seen = {0};
+    struct seen seen = {};
     struct agent_core *core;
     const struct agent_core_config config = {.cpu_millis = 1000, .memory_bytes = 1000};
     const struct agent_env env = {.data = &seen, .send = see_finished, .lead = see_lead};

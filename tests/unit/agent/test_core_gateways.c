@@ -99,7 +99,7 @@ static void beat_for(struct recording *r, unsigned seconds, uint64_t *sequence)
 {
     for (unsigned k = 0; k < 2 * seconds; k++) {
         r->now_us += SECOND_US / 2;
-        agent_core_heartbeat(r->core, r->now_us, &(struct heartbeat){0});
+        agent_core_heartbeat(r->core, r->now_us, &(struct heartbeat){});
         heartbeat_answer(r, LEADER, ++*sequence, STATUS_OK);
     }
 }
@@ -185,7 +185,7 @@ static void a_stream_is_handed_over_only_when_nothing_is_on_its_way(void **state
     hear(r, try_of(1));
     item_of(r, 1, 0);
     assert_int_equal(agent_core_exit(r->core, r->now_us), AGENT_EXIT_NOTIFY);
-    agent_core_heartbeat(r->core, r->now_us, &(struct heartbeat){0});
+    agent_core_heartbeat(r->core, r->now_us, &(struct heartbeat){});
     assert_false(agent_core_stream_is_settled(r->core, invocation_n(1), 1));
     hear(r, (struct message){.type = MESSAGE_REPLY, .request = 1});
     assert_true(agent_core_stream_is_settled(r->core, invocation_n(1), 1));

@@ -23,7 +23,7 @@ static void have_former(struct recording *r)
 /* Sends heartbeat `sequence`, which the leader answers. */
 static void beat(struct recording *r, uint64_t sequence)
 {
-    agent_core_heartbeat(r->core, r->now_us, &(struct heartbeat){0});
+    agent_core_heartbeat(r->core, r->now_us, &(struct heartbeat){});
     heartbeat_answer(r, agent_core_leader(r->core), sequence, STATUS_OK);
 }
 
@@ -128,7 +128,7 @@ static void a_former_leader_cancels_only_its_own_calls(void **state)
 static void an_exit_waits_until_the_leader_has_heard_of_it(void **state)
 {
     struct recording *r = *state;
-    agent_core_heartbeat(r->core, r->now_us, &(struct heartbeat){0});
+    agent_core_heartbeat(r->core, r->now_us, &(struct heartbeat){});
     assert_int_equal(exit_step(r), AGENT_EXIT_NOTIFY);
     heartbeat_answer(r, 1, 1, STATUS_OK);
     assert_int_equal(exit_step(r), AGENT_EXIT_NOTIFY);

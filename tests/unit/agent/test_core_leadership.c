@@ -75,7 +75,7 @@ static void a_registration_that_was_not_taken_is_sent_again(void **state)
 static void registrations_tell_of_the_gpus_as_they_are_by_then(void **state)
 {
     struct recording *r = *state;
-    struct gpu_report reports[2] = {{0}};
+    struct gpu_report reports[2] = {};
     struct gpu_inventory gpu = {.gpus = reports, .gpus_count = 2};
     agent_core_gpus(r->core, &gpu);
     assert_true(status_is_ok(agent_core_peer_open(r->core, r->now_us, 1)));
@@ -205,8 +205,8 @@ static void heartbeats_go_to_all_and_count(void **state)
     struct recording *r = *state;
     assert_true(status_is_ok(agent_core_peer_open(r->core, r->now_us, 2)));
     recording_clear(r);
-    agent_core_heartbeat(r->core, r->now_us, &(struct heartbeat){0});
-    agent_core_heartbeat(r->core, r->now_us, &(struct heartbeat){0});
+    agent_core_heartbeat(r->core, r->now_us, &(struct heartbeat){});
+    agent_core_heartbeat(r->core, r->now_us, &(struct heartbeat){});
     recording_expect(
         r, "send 1 heartbeat 1\nsend 2 heartbeat 1\nsend 1 heartbeat 2\nsend 2 heartbeat 2\n");
 }
@@ -214,7 +214,7 @@ static void heartbeats_go_to_all_and_count(void **state)
 static void the_leaders_answer_to_a_heartbeat_renews_the_lease(void **state)
 {
     struct recording *r = *state;
-    agent_core_heartbeat(r->core, r->now_us, &(struct heartbeat){0});
+    agent_core_heartbeat(r->core, r->now_us, &(struct heartbeat){});
     r->now_us += SECOND_US / 2;
     heartbeat_answer(r, 1, 1, STATUS_OK);
     assert_true(agent_core_has_lease(r->core, r->now_us + SECOND_US));
@@ -224,7 +224,7 @@ static void nobody_elses_answer_renews_it(void **state)
 {
     struct recording *r = *state;
     assert_true(status_is_ok(agent_core_peer_open(r->core, r->now_us, 2)));
-    agent_core_heartbeat(r->core, r->now_us, &(struct heartbeat){0});
+    agent_core_heartbeat(r->core, r->now_us, &(struct heartbeat){});
     r->now_us += SECOND_US / 2;
     heartbeat_answer(r, 2, 1, STATUS_OK);         /* not the leader */
     heartbeat_answer(r, 1, 1, STATUS_NOT_LEADER); /* no longer the leader */
@@ -236,7 +236,7 @@ static void an_answer_of_long_ago_does_not_renew_it(void **state)
 {
     struct recording *r = *state;
     for (unsigned i = 0; i <= HEARTBEATS_UNANSWERED_MAX; i++) {
-        agent_core_heartbeat(r->core, r->now_us, &(struct heartbeat){0});
+        agent_core_heartbeat(r->core, r->now_us, &(struct heartbeat){});
     }
     r->now_us += SECOND_US / 2;
     heartbeat_answer(r, 1, 1, STATUS_OK);

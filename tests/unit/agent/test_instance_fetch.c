@@ -76,7 +76,7 @@ static void a_fetch_is_reported_and_its_timeout_is_the_nodes_fault(void **state)
         (void)uv_run(&loop, UV_RUN_ONCE);
     }
     for (int i = 0; i < CODE_STORE_TRIES_MAX; i++) {
-        code_store_chunk(config.code, x.ticket, status_of(STATUS_TIMEOUT), (struct bytes){0},
+        code_store_chunk(config.code, x.ticket, status_of(STATUS_TIMEOUT), (struct bytes){},
                          "late");
     }
     (void)uv_run(&loop, UV_RUN_NOWAIT);

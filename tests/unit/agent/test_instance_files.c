@@ -83,7 +83,7 @@ static struct status write_files(struct function_spec *spec, struct errmsg *msg)
 static void read_spec(struct cell_spec *out)
 {
     static char text[CELL_SPEC_BYTES_MAX];
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     ssize_t n = pread(spec_fd, text, sizeof text, 0);
     assert_true(n > 0);
     struct status s = cell_spec_decode(bytes_of(text, (size_t)n), out, &msg);
@@ -340,7 +340,7 @@ static void a_command_keeps_its_words(void **state)
 static void a_handler_outside_the_code_is_refused(void **state)
 {
     (void)state;
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     struct function_spec spec = spec_of("c", "../../bin/sh");
     assert_int_equal(write_files(&spec, &msg).code, STATUS_INVALID);
     assert_non_null(strstr(msg.text, "handler"));
@@ -379,7 +379,7 @@ static void meta_reads_back(void **state)
 static void expect_corrupt(const char *text)
 {
     struct instance_meta m;
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     assert_int_equal(instance_meta_decode(bytes_of(text, strlen(text)), &m, &msg).code,
                      STATUS_CORRUPT);
     assert_non_null(strstr(msg.text, "meta.json"));
@@ -416,7 +416,7 @@ static void meta_that_is_none_is_refused(void **state)
     assert_int_equal(m.gpu_share_millis, 0);
     expect_corrupt(META("1", ",\"gpu_share_millis\":1000"));
     expect_corrupt(META("1", ",\"gpu_share_millis\":-1"));
-    struct buffer json = {0};
+    struct buffer json = {};
     m.gpu_share_millis = 999;
     assert_true(status_is_ok(instance_meta_encode(&m, &json)));
     m.gpu_share_millis = 0;
@@ -431,7 +431,7 @@ static void meta_reads_a_single_layer_without_a_list(void **state)
 {
     (void)state;
     struct instance_meta m, back;
-    struct buffer json = {0};
+    struct buffer json = {};
     const char *old = META("1", "," ONE_LAYER);
     assert_true(status_is_ok(instance_meta_decode(bytes_of(old, strlen(old)), &m, NULL)));
     assert_int_equal(m.layers_count, 1);

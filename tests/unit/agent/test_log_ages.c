@@ -66,7 +66,7 @@ static void line_put(struct fixture *x, const char *line, uint64_t age_ms)
 static void expect_log(const struct fixture *x, const char *text, uint64_t missed_bytes)
 {
     struct logring r;
-    struct buffer out = {0};
+    struct buffer out = {};
     uint64_t offset = 0, missed = 0;
     assert_true(status_is_ok(logring_open(&r, x->path, NULL)));
     assert_true(!logring_is_locked(&r) || status_is_ok(logring_unlock(&r, seal.key)));

@@ -77,7 +77,7 @@ static enum status_code log_read(const char *name)
 {
     char path[128];
     struct logring ring;
-    struct buffer text = {0};
+    struct buffer text = {};
     uint64_t offset = 0;
     uint64_t missed = 0;
     (void)snprintf(path, sizeof path, "%s/%s", folder, name);

@@ -83,7 +83,7 @@ static void an_overwritten_log_begins_at_a_line_and_counts_the_rest(void **state
     for (int i = 0; i < 1000; i++) {
         print(f, "123456789\n");
     }
-    size_t size = strlen(selected(f, (struct logs){0}));
+    size_t size = strlen(selected(f, (struct logs){}));
     assert_int_equal(size, LOGRING_BYTES_MIN / 10 * 10);
     assert_int_equal(f->missed + size, 10000);
     assert_int_equal(strlen(selected(f, (struct logs){.tail_lines = 999})), size);
@@ -175,7 +175,7 @@ static void only_attempts_that_print_displace_others(void **state)
 static void the_gauge_counts_what_waits_in_the_pipe(void **state)
 {
     (void)state;
-    struct loggauge supervisor = {0}, agent = {0};
+    struct loggauge supervisor = {}, agent = {};
     int ends[2];
     char text[4];
     assert_int_equal(pipe2(ends, O_NONBLOCK | O_CLOEXEC), 0);
@@ -207,7 +207,7 @@ static void *splicer_run(void *data)
 static void a_locked_pipe_does_not_block_the_agent(void **state)
 {
     (void)state;
-    struct loggauge supervisor = {0}, agent = {0};
+    struct loggauge supervisor = {}, agent = {};
     int ends[2], sockets[2];
     pthread_t thread;
     assert_int_equal(pipe2(ends, O_CLOEXEC), 0);

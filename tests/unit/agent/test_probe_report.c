@@ -146,7 +146,7 @@ static void bait_is_laid_anew_each_time_and_taken_away(void **state)
 {
     (void)state;
     struct bait b;
-    struct buffer text = {0};
+    struct buffer text = {};
     struct errmsg msg = {.text = ""};
     char nonce[BAIT_NONCE_BYTES + 1], file[BAIT_TEXT_BYTES];
     assert_int_equal(bait_lay(&b, "/test/of/bait", &msg).code, STATUS_OK);

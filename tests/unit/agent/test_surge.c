@@ -10,7 +10,7 @@
 
 static void each_doubling_is_a_surge(void **state)
 {
-    struct surge s = {0};
+    struct surge s = {};
     (void)state;
     for (uint32_t running = 1; running <= 32; running++) {
         const bool is_power = running > 1 && (running & (running - 1)) == 0;
@@ -20,7 +20,7 @@ static void each_doubling_is_a_surge(void **state)
 
 static void a_steady_load_is_no_surge_until_it_has_paused(void **state)
 {
-    struct surge s = {0};
+    struct surge s = {};
     uint64_t now_us = 1;
     (void)state;
     assert_true(surge_note(&s, 8, now_us));

@@ -54,7 +54,7 @@ static void a_manifest_can_still_refuse_programs_in_tmp(void **state)
 static void only_exec_holds_of_new_revisions_are_workstations(void **state)
 {
     (void)state;
-    struct function_spec stored = {0}, fresh = {.sizes_omitted = SIZE_ROOT};
+    struct function_spec stored = {}, fresh = {.sizes_omitted = SIZE_ROOT};
     assert_true(workstation_spec_applies(&(struct start){.hold = HOLD_EXEC, .spec = &fresh}));
     assert_false(workstation_spec_applies(&(struct start){.hold = HOLD_EXEC, .spec = &stored}));
     assert_false(workstation_spec_applies(&(struct start){.hold = HOLD_HANDLER, .spec = &fresh}));

@@ -163,7 +163,7 @@ static void disk_write(const struct disk *d, struct keyring *ring)
 
 static enum status_code disk_read(const struct disk *d, struct keyring *ring)
 {
-    struct buffer lines = {0};
+    struct buffer lines = {};
     struct status s = audit_file_read(d->folder, ring, &d->file, &lines, NULL);
     assert_true(!status_is_ok(s) || bytes_equal(bytes_of(lines.data, lines.size),
                                                 bytes_of(d->lines.data, d->lines.size)));

@@ -48,7 +48,7 @@ static int teardown(void **state)
 /* order: the records' numbers as digits. */
 static struct buffer export_of(const char *order)
 {
-    struct buffer all = {0};
+    struct buffer all = {};
     assert_int_equal(buffer_reserve(&all, 1).code, STATUS_OK);
     for (; *order != '\0'; order++) {
         const struct buffer *l = &lines[*order - '0'];
@@ -101,7 +101,7 @@ static void no_text_leaves_its_field_or_its_line(void **state)
     char quotes[2 * AUDIT_TEXT_BYTES_MAX] = "";
     memset(quotes, '"', sizeof quotes - 1);
     struct audit_line l = {.number = 1, .object = "a\",\"b\\\n\x1b\xc3\xa4"};
-    struct buffer out = {0};
+    struct buffer out = {};
     struct digest head;
     struct audit_span span;
     assert_int_equal(audit_line_put(&l, &out, &head).code, STATUS_OK);
@@ -177,7 +177,7 @@ static enum status_code signed_by(const char *uri, const struct test_ca *signs,
                                   const struct test_ca *trusted, const char *change)
 {
     struct test_certificate c;
-    struct buffer text = {0};
+    struct buffer text = {};
     struct audit_head h = heads[RECORDS], read;
     h.time_ms = (uint64_t)time(NULL) * 1000;
     test_certificate_for(&c, signs, uri);
@@ -236,7 +236,7 @@ static void the_kind_of_a_head_is_signed(void **state)
     test_ca_open(&ca, "prod");
     test_certificate_for(&c, &ca, "skep://prod/scheduler/s1");
     for (int kind = 0; kind < 2; kind++) {
-        struct buffer text = {0};
+        struct buffer text = {};
         struct audit_head h = heads[RECORDS], read;
         h.time_ms = (uint64_t)time(NULL) * 1000;
         h.of_export = kind == 1;

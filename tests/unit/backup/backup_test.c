@@ -18,7 +18,7 @@ enum { STATE_BYTES = 3 << 20, SMALL = 5000 };
 static void what_was_written_is_read(void **state)
 {
     const struct kit *k = *state;
-    struct buffer file = {0}, wanted = {0}, got = {0};
+    struct buffer file = {}, wanted = {}, got = {};
     struct kit_read r;
     kit_backup(&k->scheduler, STATE_BYTES, NULL, &file);
     kit_state(STATE_BYTES, &wanted);
@@ -42,7 +42,7 @@ static void what_was_written_is_read(void **state)
 static void a_sealed_one_hides_its_content(void **state)
 {
     const struct kit *k = *state;
-    struct buffer file = {0}, got = {0}, wanted = {0};
+    struct buffer file = {}, got = {}, wanted = {};
     struct kit_read r;
     kit_backup(&k->scheduler, SMALL, &kit_seal, &file);
     assert_null(memmem(file.data, file.size, "a payload", 9));
@@ -58,7 +58,7 @@ static void a_sealed_one_hides_its_content(void **state)
 static void a_sealed_one_is_verified_without_its_key(void **state)
 {
     const struct kit *k = *state;
-    struct buffer file = {0}, got = {0};
+    struct buffer file = {}, got = {};
     struct kit_read r;
     kit_backup(&k->scheduler, SMALL, &kit_seal, &file);
     kit_read(bytes_of(file.data, file.size), NULL, k->ca.pem, &got, &r);
@@ -74,7 +74,7 @@ static void a_sealed_one_is_verified_without_its_key(void **state)
 static void any_changed_byte_is_found(void **state)
 {
     const struct kit *k = *state;
-    struct buffer file = {0};
+    struct buffer file = {};
     struct kit_read r;
     kit_backup(&k->scheduler, SMALL, NULL, &file);
     /* The certificate's text has line ends and a trailer in which some changes mean nothing. */
@@ -93,7 +93,7 @@ static void any_changed_byte_is_found(void **state)
 static void a_changed_byte_of_the_signers_certificate_is_found(void **state)
 {
     const struct kit *k = *state;
-    struct buffer file = {0};
+    struct buffer file = {};
     struct kit_read r;
     kit_backup(&k->scheduler, SMALL, NULL, &file);
     size_t middle = file.size - strlen(k->scheduler.pem) / 2;
@@ -107,7 +107,7 @@ static void a_changed_byte_of_the_signers_certificate_is_found(void **state)
 static void any_cut_is_found(void **state)
 {
     const struct kit *k = *state;
-    struct buffer file = {0};
+    struct buffer file = {};
     struct kit_read r;
     kit_backup(&k->scheduler, SMALL, NULL, &file);
     for (size_t size = 0; size < file.size; size += size < 200 ? 1 : 41) {
@@ -121,7 +121,7 @@ static void any_cut_is_found(void **state)
 static void something_behind_the_end_is_found(void **state)
 {
     const struct kit *k = *state;
-    struct buffer file = {0};
+    struct buffer file = {};
     struct kit_read r;
     kit_backup(&k->scheduler, SMALL, NULL, &file);
     assert_int_equal(buffer_put_u8(&file, 0).code, STATUS_OK);
@@ -135,7 +135,7 @@ static void only_a_scheduler_of_the_cluster_signs(void **state)
     const struct kit *k = *state;
     const struct test_certificate *wrong[] = {&k->agent, &k->user, &k->foreign, &k->impostor};
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
-        struct buffer file = {0};
+        struct buffer file = {};
         struct kit_read r;
         kit_backup(wrong[i], SMALL, NULL, &file);
         kit_read(bytes_of(file.data, file.size), NULL, k->ca.pem, NULL, &r);
@@ -149,7 +149,7 @@ static void another_key_than_the_certificates_is_refused(void **state)
 {
     const struct kit *k = *state;
     struct test_certificate mixed = {.pem = k->scheduler.pem, .key_pem = k->agent.key_pem};
-    struct buffer file = {0};
+    struct buffer file = {};
     struct kit_read r;
     kit_backup(&mixed, SMALL, NULL, &file);
     kit_read(bytes_of(file.data, file.size), NULL, k->ca.pem, NULL, &r);
@@ -163,7 +163,7 @@ static void a_certificate_that_had_ended_is_refused(void **state)
     const struct test_certificate_spec spec = {
         .uri = "skep://prod/scheduler/s1", .not_before_s = -7200, .not_after_s = -3600};
     struct test_certificate old;
-    struct buffer file = {0};
+    struct buffer file = {};
     struct kit_read r;
     test_certificate_open(&old, &k->ca, &spec);
     kit_backup(&old, SMALL, NULL, &file);
@@ -176,7 +176,7 @@ static void a_certificate_that_had_ended_is_refused(void **state)
 static void a_later_format_is_told_apart(void **state)
 {
     const struct kit *k = *state;
-    struct buffer file = {0};
+    struct buffer file = {};
     struct kit_read r;
     kit_backup(&k->scheduler, SMALL, NULL, &file);
     file.data[8] = BACKUP_FORMAT_OBJECTS + 1;
@@ -222,7 +222,7 @@ static void the_state_comes_first(void **state)
     (void)state;
     struct backup_writer *w = NULL;
     int fd = open("/dev/null", O_WRONLY | O_CLOEXEC);
-    const struct digest d = {{0}};
+    const struct digest d = {};
     assert_int_equal(open_writer(&w, &fd).code, STATUS_OK);
     assert_int_equal(backup_writer_data(w, BACKUP_CHUNK, &d, bytes_of("x", 1), NULL).code,
                      STATUS_OK);
@@ -235,9 +235,9 @@ static void data_over_the_limit_is_refused(void **state)
 {
     (void)state;
     struct backup_writer *w = NULL;
-    struct buffer large = {0};
+    struct buffer large = {};
     int fd = open("/dev/null", O_WRONLY | O_CLOEXEC);
-    const struct digest d = {{0}};
+    const struct digest d = {};
     kit_state(BACKUP_DATA_BYTES_MAX + 1, &large);
     assert_int_equal(open_writer(&w, &fd).code, STATUS_OK);
     assert_int_equal(
@@ -269,7 +269,7 @@ static void a_full_disk_is_a_failure(void **state)
 static void out_of_memory_is_a_failure_at_every_allocation(void **state)
 {
     const struct kit *k = *state;
-    struct buffer file = {0};
+    struct buffer file = {};
     kit_backup(&k->scheduler, SMALL, NULL, &file);
     for (unsigned delay = 0;; delay++) {
         struct kit_read r;
@@ -288,7 +288,7 @@ static void out_of_memory_is_a_failure_at_every_allocation(void **state)
 static void golden_bytes_are_read(void **state)
 {
     (void)state;
-    struct buffer file = {0}, ca = {0};
+    struct buffer file = {}, ca = {};
     struct kit_read r;
     const struct {
         const char *path;

@@ -49,7 +49,7 @@ static const uint8_t zeros[64];
 /* Returns a copy in the arena, with empty texts in place of NULL. */
 static struct state decoded(const struct state *s)
 {
-    struct buffer b = {0};
+    struct buffer b = {};
     struct state out;
     OK(state_encode(s, &b));
     OK(state_decode(bytes_of(b.data, b.size), &arena, &out, &said));
@@ -70,7 +70,7 @@ static struct state lost_cluster(void)
     struct function_spec spec = {.name = "shop/f"};
     struct image_spec image = {
         .name = "base", .digest = {{1}}, .bytes = 1, .lists = {zeros, DIGEST_BYTES}};
-    struct pool_spec pool = {.name = "spot", .size = &(struct machine_size){0}};
+    struct pool_spec pool = {.name = "spot", .size = &(struct machine_size){}};
     struct upload_key upload = {.function = "shop/f", .tenant = "olga", .name = "part"};
     struct digest digest;
     const struct bytes packages = inventory("skep-inventory 1\npypi flask 3.0.0 - -\n", &digest);
@@ -264,7 +264,7 @@ static const struct field {
 
 static bool field_equal(const struct field *f, const struct state *a, const struct state *b)
 {
-    struct buffer bytes[2] = {{0}};
+    struct buffer bytes[2] = {};
     for (size_t i = 0; i < 2; i++) {
         struct state alone = {.cluster_version = VERSION_LATEST};
         f->copy(&alone, i == 0 ? a : b);
@@ -322,7 +322,7 @@ static void every_kind_of_state_comes_back_or_is_an_exception(void **state)
         while (e < EXCEPTIONS && strcmp(exceptions[e].field, f->name) != 0) {
             e++;
         }
-        if (field_equal(f, &backup, &(struct state){0})) {
+        if (field_equal(f, &backup, &(struct state){})) {
             fail_msg("give State.%s a value in lost_cluster", f->name);
         }
         if (field_equal(f, &backup, &after) != (e == EXCEPTIONS)) {
@@ -343,7 +343,7 @@ static void every_kind_of_state_comes_back_or_is_an_exception(void **state)
 static uint64_t replayed(void)
 {
     struct state after;
-    struct buffer b = {0};
+    struct buffer b = {};
     struct digest digest;
     uint64_t start;
     own.cluster_version = 10;

@@ -96,7 +96,7 @@ void kit_backup(const struct test_certificate *signer, size_t state_bytes,
     }
     int fd = memfd_create("backup", MFD_CLOEXEC);
     struct backup_writer *w = NULL;
-    struct buffer state = {0};
+    struct buffer state = {};
     CHECK(fd >= 0);
     kit_state(state_bytes, &state);
     CHECK(status_is_ok(backup_writer_open(&w, backup_sink_fd(&fd), &h, with, NULL)));

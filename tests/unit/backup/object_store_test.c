@@ -164,7 +164,7 @@ static bool kept_are_whole(void)
 {
     struct target_list list;
     struct backup_objects table = {.count = 0};
-    struct buffer content = {0};
+    struct buffer content = {};
     bool whole = true;
     OK(target_list(w.target, &list, NULL));
     for (size_t i = 0; i < list.count; i++) {
@@ -221,7 +221,7 @@ static void an_object_is_renewed_at_its_age_limit(void **state)
 
 static void an_old_object_stands_in_for_lost_chunks(void **state)
 {
-    const uint8_t id[BACKUP_OBJECT_ID_BYTES] = {0};
+    const uint8_t id[BACKUP_OBJECT_ID_BYTES] = {};
     struct attempt a;
     bool reused;
     (void)state;

@@ -49,7 +49,7 @@ struct replica_core {
 static struct replica_core begin(void)
 {
     const struct core_env env = {.send = on_send, .propose = on_propose, .random = on_random};
-    const struct core_config config = {0};
+    const struct core_config config = {};
     return (struct replica_core){.core = mem_must(core_new(&env, &config))};
 }
 
@@ -112,7 +112,7 @@ static void save_by(const struct replica_core *r,
                     struct status (*encode)(const struct core_pin *p, struct parts *out),
                     struct buffer *out)
 {
-    struct parts parts = {0};
+    struct parts parts = {};
     struct core_pin *pin = core_pin(r->core);
     assert_non_null(pin);
     assert_int_equal(encode(pin, &parts).code, STATUS_OK);
@@ -178,7 +178,7 @@ static unsigned jobs_of(const struct replica_core *r)
 static void all_pieces_bring_the_state_back(void **state)
 {
     (void)state;
-    struct buffer s = {0};
+    struct buffer s = {};
     saved(&s);
     struct replica_core r = begin();
     admit(&r, "newnode");
@@ -203,7 +203,7 @@ static void all_pieces_bring_the_state_back(void **state)
 static void a_state_without_invocations_holds_no_payload(void **state)
 {
     (void)state;
-    struct buffer s = {0};
+    struct buffer s = {};
     struct replica_core first = begin(), r = begin();
     deploy(&first, "f");
     spawn(&first, 1);
@@ -224,7 +224,7 @@ static void a_state_without_invocations_holds_no_payload(void **state)
 static void restored_invocations_stand_before_new_ones(void **state)
 {
     (void)state;
-    struct buffer s = {0};
+    struct buffer s = {};
     saved(&s);
     struct replica_core r = begin();
     assert_int_equal(restore(&r, &s, 1, 0, NULL).code, STATUS_OK);
@@ -277,7 +277,7 @@ static enum status_code spawn_keyed(struct replica_core *r, uint64_t n, const ch
 static void a_key_knows_its_input_after_a_restore(void **state)
 {
     (void)state;
-    struct buffer s = {0};
+    struct buffer s = {};
     struct replica_core before = begin(), r = begin();
     version_3(&before);
     deploy(&before, "f");
@@ -329,7 +329,7 @@ static void what_is_kept_of_an_input_differs_by_the_secret(void **state)
 static void a_cluster_with_functions_refuses(void **state)
 {
     (void)state;
-    struct buffer s = {0};
+    struct buffer s = {};
     struct errmsg msg = {.text = ""};
     saved(&s);
     struct replica_core r = begin();
@@ -344,7 +344,7 @@ static void a_cluster_with_functions_refuses(void **state)
 static void a_deploy_ends_a_restore_under_way(void **state)
 {
     (void)state;
-    struct buffer s = {0};
+    struct buffer s = {};
     saved(&s);
     struct replica_core r = begin();
     assert_int_equal(apply(&r, piece(&s, 1, 0, PIECE), NULL).code, STATUS_OK);
@@ -357,7 +357,7 @@ static void a_deploy_ends_a_restore_under_way(void **state)
 static void pieces_out_of_order_are_refused(void **state)
 {
     (void)state;
-    struct buffer s = {0};
+    struct buffer s = {};
     saved(&s);
     struct replica_core r = begin();
     assert_int_equal(apply(&r, piece(&s, 1, PIECE, PIECE), NULL).code, STATUS_CONFLICT);
@@ -373,7 +373,7 @@ static void pieces_out_of_order_are_refused(void **state)
 static void a_piece_given_again_is_fine(void **state)
 {
     (void)state;
-    struct buffer s = {0};
+    struct buffer s = {};
     saved(&s);
     struct replica_core r = begin();
     assert_int_equal(apply(&r, piece(&s, 1, 0, PIECE), NULL).code, STATUS_OK);
@@ -387,7 +387,7 @@ static void a_piece_given_again_is_fine(void **state)
 static void a_new_restore_takes_the_place_of_one_under_way(void **state)
 {
     (void)state;
-    struct buffer s = {0};
+    struct buffer s = {};
     saved(&s);
     struct replica_core r = begin();
     assert_int_equal(apply(&r, piece(&s, 1, 0, PIECE), NULL).code, STATUS_OK);
@@ -400,7 +400,7 @@ static void a_new_restore_takes_the_place_of_one_under_way(void **state)
 static void a_broken_state_changes_nothing(void **state)
 {
     (void)state;
-    struct buffer s = {0};
+    struct buffer s = {};
     saved(&s);
     for (size_t i = 0; i < s.size; i += 3) {
         struct replica_core r = begin();
@@ -422,7 +422,7 @@ static void a_broken_state_changes_nothing(void **state)
 static void sizes_beyond_the_limits_are_refused(void **state)
 {
     (void)state;
-    struct buffer s = {0};
+    struct buffer s = {};
     saved(&s);
     struct replica_core r = begin();
     struct command c = piece(&s, 1, 0, PIECE);
@@ -441,7 +441,7 @@ static void sizes_beyond_the_limits_are_refused(void **state)
 static void pieces_travel_in_snapshots(void **state)
 {
     (void)state;
-    struct buffer s = {0}, snapshot = {0};
+    struct buffer s = {}, snapshot = {};
     saved(&s);
     struct replica_core a = begin(), b = begin();
     assert_int_equal(apply(&a, piece(&s, 1, 0, PIECE), NULL).code, STATUS_OK);
@@ -463,8 +463,8 @@ static void pieces_travel_in_snapshots(void **state)
 static void a_pinned_snapshot_outlives_the_restore(void **state)
 {
     (void)state;
-    struct buffer s = {0};
-    struct parts parts = {0};
+    struct buffer s = {};
+    struct parts parts = {};
     saved(&s);
     struct replica_core r = begin();
     assert_int_equal(apply(&r, piece(&s, 1, 0, PIECE), NULL).code, STATUS_OK);
@@ -484,7 +484,7 @@ static void a_backup_of_a_later_cluster_version_is_refused(void **state)
     (void)state;
     const struct command version = {.type = COMMAND_CLUSTER_VERSION,
                                     .command_cluster_version = {.version = 2}};
-    struct buffer s = {0};
+    struct buffer s = {};
     struct errmsg msg = {.text = ""};
     struct replica_core later = begin(), r = begin();
     assert_int_equal(apply(&later, version, NULL).code, STATUS_OK);
@@ -507,7 +507,7 @@ static void a_backup_of_an_earlier_one_leaves_the_version(void **state)
     (void)state;
     const struct command version = {.type = COMMAND_CLUSTER_VERSION,
                                     .command_cluster_version = {.version = 2}};
-    struct buffer s = {0};
+    struct buffer s = {};
     saved(&s);
     struct replica_core r = begin();
     assert_int_equal(apply(&r, version, NULL).code, STATUS_OK);
@@ -534,7 +534,7 @@ static struct status restore_held(struct replica_core *r, const struct buffer *s
 static void a_hold_comes_with_the_state(void **state)
 {
     (void)state;
-    struct buffer plain = {0}, held = {0};
+    struct buffer plain = {}, held = {};
     saved(&plain);
     struct replica_core r = begin();
     assert_int_equal(restore_held(&r, &plain, "a rehearsal").code, STATUS_OK);
@@ -556,7 +556,7 @@ static void a_hold_comes_with_the_state(void **state)
 static void a_state_that_cannot_be_held_does_not_come_back(void **state)
 {
     (void)state;
-    struct buffer s = {0};
+    struct buffer s = {};
     saved(&s);
     struct replica_core r = begin();
     for (unsigned i = 0; i < CATALOG_SETTINGS_MAX; i++) {
@@ -578,7 +578,7 @@ static void a_state_that_cannot_be_held_does_not_come_back(void **state)
 static void a_leader_refuses_a_reason_that_no_setting_takes(void **state)
 {
     (void)state;
-    struct buffer s = {0};
+    struct buffer s = {};
     struct errmsg msg = {.text = ""};
     saved(&s);
     struct replica_core r = begin();
@@ -614,7 +614,7 @@ static void state_of(uint32_t concurrency, uint64_t time_ms, struct buffer *out)
         .name = "f", .current = {{1}}, .index = 1, .revisions = &r, .revisions_count = 1};
     const struct state all = {
         .index = 1, .time_ms = time_ms, .functions = &f, .functions_count = 1};
-    struct buffer head = {0};
+    struct buffer head = {};
     assert_int_equal(state_encode(&all, &head).code, STATUS_OK);
     assert_int_equal(buffer_put_blob(out, bytes_of(head.data, head.size)).code, STATUS_OK);
     buffer_close(&head);
@@ -641,7 +641,7 @@ static struct status judge_last(const struct buffer *s, struct errmsg *msg)
 static void a_leader_refuses_functions_that_no_deploy_lets_in(void **state)
 {
     (void)state;
-    struct buffer good = {0}, bad = {0};
+    struct buffer good = {}, bad = {};
     struct errmsg msg = {.text = ""};
     state_of(1024, 1, &good); /* more than a new revision may have */
     state_of(0, 1, &bad);
@@ -661,7 +661,7 @@ static void a_leader_refuses_a_time_that_cannot_be(void **state)
 {
     (void)state;
     static const uint64_t year_10000_ms = 253402300800000;
-    struct buffer last = {0}, after = {0};
+    struct buffer last = {}, after = {};
     struct errmsg msg = {.text = ""};
     state_of(1, year_10000_ms - 1, &last);
     state_of(1, year_10000_ms, &after);

@@ -112,7 +112,7 @@ static void each_kind_of_request_to_a_busy_bucket_is_repeated(void **state)
 
 static struct status download(struct s3 *s, struct errmsg *msg)
 {
-    struct buffer got = {0};
+    struct buffer got = {};
     const struct status status = s3_get(s, "name", 0, backup_sink_buffer(&got), msg);
     assert_true(
         bytes_equal(bytes_of(got.data, got.size), bytes_of("body", status_is_ok(status) ? 4 : 2)));

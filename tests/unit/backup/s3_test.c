@@ -99,7 +99,7 @@ static void a_session_token_may_be_long(void **state)
     (void)state;
     struct s3_credentials c;
     struct errmsg msg;
-    struct buffer text = {0};
+    struct buffer text = {};
     for (int size = S3_SESSION_BYTES_MAX; size <= S3_SESSION_BYTES_MAX + 1; size++) {
         text.size = 0;
         assert_int_equal(buffer_printf(&text,

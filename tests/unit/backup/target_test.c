@@ -546,7 +546,7 @@ static void a_stored_backup_is_read_back_but_no_link_is_followed(void **state)
 {
     struct place *p = *state;
     char name[TARGET_NAME_BYTES], link[TARGET_NAME_BYTES], path[256];
-    struct buffer got = {0};
+    struct buffer got = {};
     target_name(&cluster, when_ms, 7, true, name);
     target_name(&cluster, when_ms, 8, true, link);
     assert_int_equal(target_get(p->target, name, backup_sink_buffer(&got), NULL).code,

@@ -34,7 +34,7 @@ __attribute__((noreturn)) static void pause_for_ever(void)
 /* Looks without tracing: a child that is stopped again and again may never get to its call. */
 static struct call pause_await(pid_t child)
 {
-    static const uint64_t none[6] = {0};
+    static const uint64_t none[6] = {};
     char path[64], text[256] = "";
     (void)snprintf(path, sizeof path, "/proc/%d/syscall", child);
     while (strtol(text, NULL, 10) != SYS_ppoll) {
@@ -63,7 +63,7 @@ static pid_t pausing_child(void)
 static void a_stop_is_not_lost(void **state)
 {
     (void)state;
-    const uint64_t none[6] = {0};
+    const uint64_t none[6] = {};
     struct user_regs_struct asked;
     int status = 0;
     pid_t child = pausing_child();
@@ -100,7 +100,7 @@ static void *start_program(void *unused)
 
 static int64_t call_until_it_ends(struct detour *d, const void *plan)
 {
-    const uint64_t none[6] = {0};
+    const uint64_t none[6] = {};
     begun = write(go[1], plan, 1) == 1;
     while (detour_call(d, SYS_getpid, none) > 0) {
     }
@@ -110,7 +110,7 @@ static int64_t call_until_it_ends(struct detour *d, const void *plan)
 /* The thread reaches its last stop before the next call, which resumes it from there. */
 static int64_t call_after_it_was_killed(struct detour *d, const void *plan)
 {
-    const uint64_t none[6] = {0};
+    const uint64_t none[6] = {};
     siginfo_t last;
     begun = write(go[1], plan, 1) == 1;
     assert_int_equal(waitid(P_PID, (id_t)d->tid, &last, WSTOPPED | WNOWAIT), 0);

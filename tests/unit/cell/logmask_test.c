@@ -40,7 +40,7 @@ static void expect_out(struct buffer *out, const char *expected)
 static void expect_masked(struct logmask *m, const char *in, const char *expected)
 {
     size_t size = strlen(in);
-    struct buffer out = {0};
+    struct buffer out = {};
     for (size_t cut = 0; cut <= size; cut++) {
         logmask_write(m, bytes_of(in, cut), keep, &out);
         logmask_write(m, bytes_of(in + cut, size - cut), keep, &out);
@@ -124,7 +124,7 @@ static void what_is_no_beginning_goes_out_at_once(void **state)
 {
     (void)state;
     struct logmask m = {.count = 0};
-    struct buffer out = {0};
+    struct buffer out = {};
     add(&m, VALUE);
     logmask_write(&m, text_of("a line\nhunt"), keep, &out);
     expect_out(&out, "a line\n");
@@ -146,7 +146,7 @@ static void the_largest_value_is_hidden_in_a_long_write(void **state)
     enum { SIZE = LOGMASK_VALUE_BYTES_MAX, TIMES = 5 };
     static uint8_t in[TIMES * (SIZE + 1)];
     struct logmask m = {.count = 0};
-    struct buffer out = {0};
+    struct buffer out = {};
     for (size_t i = 0; i < sizeof in; i++) {
         in[i] = i % (SIZE + 1) == SIZE ? '\n' : 'a';
     }
@@ -190,7 +190,7 @@ static void the_work_grows_with_what_is_looked_for(void **state)
 {
     (void)state;
     struct logmask m = {.count = 0};
-    struct buffer out = {0};
+    struct buffer out = {};
     assert_int_equal(logmask_write(&m, text_of("aaaa"), keep, &out), 4);
     add(&m, "aaaaaaaa1");
     assert_int_equal(logmask_write(&m, text_of("...."), keep, &out), 4);
@@ -261,7 +261,7 @@ static void the_work_does_not_grow_with_the_number_of_lines(void **state)
         (void)snprintf(value + n * LINE, LINE + 1, "%031u\n", n * 7919);
     }
     struct logmask m = {.count = 0};
-    struct buffer out = {0};
+    struct buffer out = {};
     add(&m, value);
     size_t work = logmask_write(&m, bytes_of(value + (LINES - 1) * LINE, LINE), keep, &out);
     expect_out(&out, "***\n");
@@ -274,7 +274,7 @@ static void the_largest_value_is_hidden_with_the_longest_escapes(void **state)
     (void)state;
     static uint8_t value[LOGMASK_VALUE_BYTES_MAX];
     struct logmask m = {.count = 0};
-    struct buffer out = {0};
+    struct buffer out = {};
     memset(value, 1, sizeof value);
     assert_int_equal(logmask_add(&m, bytes_of(value, sizeof value)).code, STATUS_OK);
     for (size_t i = 0; i < sizeof value; i++) {
@@ -290,7 +290,7 @@ static void endless_backslashes_do_not_wait_for_ever(void **state)
     (void)state;
     static uint8_t in[32 * LOGMASK_VALUE_BYTES_MAX];
     struct logmask m = {.count = 0};
-    struct buffer out = {0};
+    struct buffer out = {};
     memset(in, '\\', sizeof in);
     in[0] = (uint8_t)VALUE[0];
     add(&m, VALUE);
@@ -306,7 +306,7 @@ static void a_complete_text_may_end_like_a_beginning(void **state)
 {
     (void)state;
     struct logmask m = {.count = 0};
-    struct buffer out = {0};
+    struct buffer out = {};
     add(&m, "postgres://app:hunter2@db");
     logmask_write(&m, text_of("no postgres"), keep, &out);
     logmask_flush(&m, keep, &out);
@@ -318,7 +318,7 @@ static void pinned_values_stay_also_in_a_copy(void **state)
 {
     (void)state;
     struct logmask m = {.count = 0}, copy = {.count = 0};
-    struct buffer saved = {0};
+    struct buffer saved = {};
     char value[32];
     add(&m, "value-00");
     logmask_pin(&m);
@@ -346,7 +346,7 @@ static void a_match_is_not_mistaken_for_one_4_gib_earlier(void **state)
     enum { REPEATS = 100 };
     const uint32_t skipped = UINT32_MAX - 2 * REPEATS + 10;
     struct logmask m = {.count = 0};
-    struct buffer out = {0};
+    struct buffer out = {};
     add(&m, "abababab");
     for (int k = 0; k < REPEATS; k++) {
         logmask_write(&m, text_of("ab"), keep, &out);

@@ -192,7 +192,7 @@ static void sizes_out_of_bounds_are_invalid(void **state)
     (void)state;
     static const uint64_t sizes[] = {
         0, 1, 4095, 5000, LOGRING_BYTES_MAX + 1, 2ULL * LOGRING_BYTES_MAX};
-    struct logring r = {0};
+    struct logring r = {};
     struct errmsg msg = {""};
     for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
         assert_int_equal(logring_create(&r, f.folder_fd, "other", sizes[i], NULL, &msg).code,
@@ -252,7 +252,7 @@ static void a_header_that_lies_is_corrupt(void **state)
 static void what_is_no_ring_is_not_opened(void **state)
 {
     (void)state;
-    struct logring r = {0};
+    struct logring r = {};
     struct errmsg msg = {""};
     assert_int_equal(logring_open(&r, "/dev/null", &msg).code, STATUS_CORRUPT);
     assert_int_equal(logring_open(&r, f.folder, &msg).code, STATUS_CORRUPT);

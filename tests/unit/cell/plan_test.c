@@ -219,8 +219,8 @@ static void every_tree_is_attached_once(void **state)
 {
     (void)state;
     build();
-    unsigned opened[PLAN_TREES_MAX] = {0};
-    unsigned attached[PLAN_TREES_MAX] = {0};
+    unsigned opened[PLAN_TREES_MAX] = {};
+    unsigned attached[PLAN_TREES_MAX] = {};
     for (size_t i = 0; i < plan.count; i++) {
         const struct step *s = &plan.steps[i];
         if (s->kind == STEP_OPEN_TREE) {

@@ -25,7 +25,7 @@ static void the_largest_set_comes_back(void **state)
 {
     (void)state;
     struct secret_set s = {.index = 77}, back;
-    struct buffer text = {0};
+    struct buffer text = {};
     AUTO_CLOSE int fd = -1;
     assert_int_equal(add(&s, "db", "URL", bytes_of("abc", 3)), STATUS_OK);
     while (s.count < MANIFEST_SECRETS_MAX) {

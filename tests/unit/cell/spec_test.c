@@ -94,12 +94,12 @@ static void fill(struct cell_spec *spec, struct cell_mount mounts[2], char **arg
 static void what_is_written_is_read_back(void **state)
 {
     (void)state;
-    struct cell_mount mounts[2] = {0};
+    struct cell_mount mounts[2] = {};
     char *args[] = {(char *)(uintptr_t)"/bin/sh", (char *)(uintptr_t)"\n\t\\ \xc3\xa9"};
     char *env[] = {(char *)(uintptr_t)"KEY=va=lue"};
     static struct cell_spec spec;
     static struct cell_spec back;
-    struct buffer json = {0};
+    struct buffer json = {};
     struct errmsg msg = {""};
     fill(&spec, mounts, args, env);
     assert_true(status_is_ok(cell_spec_encode(&spec, &json, &msg)));
@@ -135,11 +135,11 @@ static void what_is_written_is_read_back(void **state)
 static void a_text_that_is_not_utf8_is_refused_by_name(void **state)
 {
     (void)state;
-    struct cell_mount mounts[2] = {0};
+    struct cell_mount mounts[2] = {};
     char *args[] = {(char *)(uintptr_t)"/bin/sh", (char *)(uintptr_t)"x"};
     char *env[] = {(char *)(uintptr_t)"KEY=\xff\xfe"};
     static struct cell_spec spec;
-    struct buffer json = {0};
+    struct buffer json = {};
     struct errmsg msg = {""};
     fill(&spec, mounts, args, env);
     assert_int_equal(cell_spec_encode(&spec, &json, &msg).code, STATUS_INVALID);
@@ -350,7 +350,7 @@ static void an_exit_report_is_read_back(void **state)
                                    .pids_limit_hits = 9,
                                    .message = "step x \"quoted\" \\ \n\xff"};
         struct cell_event back;
-        struct buffer json = {0};
+        struct buffer json = {};
         struct errmsg msg = {""};
         assert_true(status_is_ok(cell_exit_encode(&event, &json)));
         struct status s = cell_exit_decode(bytes_of(json.data, json.size), &back, &msg);

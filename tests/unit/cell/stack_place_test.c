@@ -35,7 +35,7 @@ static const char *placed(struct hold_mount *mounts, size_t count)
                             .mount_images_count = 2};
     struct instance_place p = {
         .root = "/top", .resolv = "/dns", .volumes = &cache, .volumes_count = 1};
-    struct arena arena = {0};
+    struct arena arena = {};
     if (status_is_ok(stack_place_fill(&store, &s, &arena, &p, &out))) {
         assert_true(p.volumes_count == 0 && p.resolv == NULL && p.root_layers_count == 2);
         (void)snprintf(out.text, sizeof out.text, "%.4s %.4s %.4s", p.root_layers[0].source,

@@ -168,7 +168,7 @@ static void usage_is_read_from_v2_files(void **state)
     (void)state;
     char folder[] = "/tmp/skep-usage-XXXXXX";
     assert_non_null(mkdtemp(folder));
-    struct cgroup_mounts m = {0};
+    struct cgroup_mounts m = {};
     (void)snprintf(m.v2, sizeof m.v2, "/tmp");
     cgroup_mounts_add_v2(&m, "cpu memory pids");
     const char *path = folder + strlen("/tmp/");
@@ -235,7 +235,7 @@ static void a_group_without_its_controllers_is_refused(void **state)
 {
     (void)state;
     static struct cgroup g;
-    struct cgroup_mounts m = {0};
+    struct cgroup_mounts m = {};
     struct errmsg msg = {""};
     assert_int_equal(cgroup_open(&g, &m, "x", &msg).code, STATUS_UNSUPPORTED);
     assert_string_equal(msg.text, "cgroup controller memory is not mounted");

@@ -22,7 +22,7 @@ static void the_present_cause_comes_before_details_and_past_decisions(void **sta
     for (size_t i = 0; i < COUNT; i++) {
         rows[i] = (struct record){.fields = &fields[i], .fields_count = 1};
     }
-    struct arena a = {0};
+    struct arena a = {};
     struct records r = {.rows = rows, .rows_count = COUNT};
     cells_order_decisions(&r, &a);
     for (size_t i = 0; i < COUNT; i++) {

@@ -50,7 +50,7 @@ static struct client *client;
 
 static void send_message(struct link *l, const struct message *m)
 {
-    struct buffer bytes = {0};
+    struct buffer bytes = {};
     assert_true(status_is_ok(message_encode(m, &bytes)));
     const struct bytes part = bytes_of(bytes.data, bytes.size);
     (void)!status_is_ok(link_send(l, &part, 1));
@@ -60,7 +60,7 @@ static void send_message(struct link *l, const struct message *m)
 static void on_message(void *data, struct link *l, struct bytes payload)
 {
     struct scheduler *s = data;
-    struct arena a = {0};
+    struct arena a = {};
     struct message m;
     struct errmsg msg;
     assert_true(status_is_ok(message_decode(payload, &a, &m, &msg)));
@@ -226,7 +226,7 @@ static void answer_spawn(struct message *answer, enum status_code code, uint32_t
 static struct status ask_spawn(const char *key, uint32_t timeout_ms, enum status_code *answered,
                                struct errmsg *msg)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer;
     const struct message m = {.type = MESSAGE_SPAWN, .spawn = {.function = "f", .key = key}};
     *answered = STATUS_OK;
@@ -457,7 +457,7 @@ static enum deed close_then_have(unsigned n, const struct message *m, struct mes
 static void a_payload_is_put_again_when_the_connection_is_lost(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer;
     struct errmsg msg = {.text = ""};
     const struct message m = {.type = MESSAGE_PAYLOAD_PUT,

@@ -22,7 +22,7 @@ static const struct cloud_init good = {.token = "skep-join-v1.a_b",
 
 static bool script_has(const struct cloud_init *c, const char *text)
 {
-    struct buffer b = {0};
+    struct buffer b = {};
     assert_int_equal(cloud_init_format(c, &b, NULL).code, STATUS_OK);
     assert_int_equal(strlen((const char *)b.data), b.size);
     const bool has = strstr((const char *)b.data, text) != NULL;
@@ -75,7 +75,7 @@ static void what_the_shell_would_interpret_is_refused(void **state)
     bad[5].apt_key = NULL;
     bad[6].build = "1;2";
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
-        struct buffer b = {0};
+        struct buffer b = {};
         assert_int_equal(cloud_init_format(&bad[i], &b, NULL).code, STATUS_INVALID);
         assert_int_equal(b.size, 0);
     }
@@ -88,7 +88,7 @@ static void expect_key(const char *content, const char *expected)
     const int fd = mkstemp(path);
     assert_int_equal(write(fd, content, strlen(content)), strlen(content));
     assert_int_equal(close(fd), 0);
-    struct buffer b = {0};
+    struct buffer b = {};
     const struct status s = cloud_init_key_read(path, &b, NULL);
     assert_int_equal(unlink(path), 0);
     assert_int_equal(s.code, expected != NULL ? STATUS_OK : STATUS_INVALID);

@@ -122,7 +122,7 @@ static void only_what_was_hit_and_served_within_its_limit_passes(void **state)
 /* A request each second. Those in [from_s, to_s) hang until to_s, and then succeed. */
 static bool serves_at(uint64_t end_s, uint64_t from_s, uint64_t to_s)
 {
-    struct samples all = {0};
+    struct samples all = {};
     for (uint64_t s = 0; s < 30; s++) {
         const uint64_t answered_s = s >= from_s && s < to_s ? to_s : s;
         assert_true(samples_add(&all, s * SECOND_US));
@@ -409,8 +409,8 @@ static void a_checks_recovery_is_within_an_interval_of_the_outage(void **state)
     (void)state;
     for (uint64_t from_us = 10 * SECOND_US; from_us < 11 * SECOND_US; from_us += 70000) {
         for (uint64_t outage_us = 0; outage_us < 9 * SECOND_US; outage_us += 830000) {
-            struct samples all = {0};
-            struct subject s = {0};
+            struct samples all = {};
+            struct subject s = {};
             t.during_us = 5 * SECOND_US;
             for (uint64_t us = 0; us < 30 * SECOND_US; us += SECOND_US) {
                 const bool fails = us >= from_us && us < from_us + outage_us;

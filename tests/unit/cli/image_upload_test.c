@@ -79,7 +79,7 @@ bool __wrap_chunk_upload_run(struct client *c, const struct chunk_upload *upload
     *code = CLI_DONE;
     for (size_t at = 0; at < upload->digests.size; at += DIGEST_BYTES, uploaded++) {
         struct digest digest;
-        struct buffer data = {0};
+        struct buffer data = {};
         memcpy(&digest, upload->digests.data + at, sizeof digest);
         assert_true(status_is_ok(upload->read(upload->data, &digest, &data, NULL)));
         buffer_close(&data);

@@ -25,7 +25,7 @@ static void the_format_and_the_token_are_fixed(void **state)
 {
     (void)state;
     struct invitation v;
-    struct buffer text = {0};
+    struct buffer text = {};
     struct digest hash;
     char token[TOKEN_STRING_BYTES];
     assert_true(status_is_ok(parse(" " GOLDEN "\r\n", &v, NULL)));
@@ -57,7 +57,7 @@ static void the_longest_url_fits(void **state)
 {
     (void)state;
     struct invitation v = {.url = "https://"}, read;
-    struct buffer text = {0};
+    struct buffer text = {};
     memset(v.url + strlen(v.url), 'a', INVITATION_URL_BYTES_MAX - strlen(v.url));
     assert_true(status_is_ok(invitation_format(&v, &text)));
     assert_true(status_is_ok(parse((const char *)text.data, &read, NULL)));
@@ -75,7 +75,7 @@ static void a_url_has_tls_and_nothing_for_a_shell(void **state)
                                        "https://a b", "https://a?b"};
     for (size_t i = 0; i < sizeof urls / sizeof urls[0]; i++) {
         struct invitation v = {.for_ms = 1};
-        struct buffer text = {0};
+        struct buffer text = {};
         memcpy(v.url, urls[i], strlen(urls[i]));
         assert_true(status_is_ok(invitation_format(&v, &text)));
         assert_int_equal(parse((const char *)text.data, &v, NULL).code, STATUS_INVALID);

@@ -60,7 +60,7 @@ static enum lines_next take(struct pipe_lines *p, bool wait, struct bytes *line)
 
 static void expect_line(struct pipe_lines *p, const char *text)
 {
-    struct bytes line = {0};
+    struct bytes line = {};
     assert_int_equal(take(p, false, &line), LINES_LINE);
     assert_int_equal(line.size, strlen(text));
     assert_memory_equal(line.data, text, line.size);

@@ -5,9 +5,9 @@
 /* expected: the lock files of each function's sets, with "| " after each function. */
 static void expect_names(const char *manifest, const char *expected)
 {
-    struct project p = {.arena = {0}};
+    struct project p = {.arena = {}};
     struct build b = {.project = &p};
-    struct manifest_functions m = {0};
+    struct manifest_functions m = {};
     struct errmsg msg = {""};
     const char *names = "",
                *text = build_text(&b, "runtime: python\nhandler: m.py:h\n%s", manifest);
@@ -100,7 +100,7 @@ static void the_suffix_of_a_run_does_not_change_the_order(void **state)
 static void arm64_has_names_of_its_own(void **state)
 {
     (void)state;
-    struct project p = {.arena = {0}};
+    struct project p = {.arena = {}};
     struct build b = {.project = &p};
     assert_string_equal(lock_name_for(&b, "a.d/deps.txt.lock", &ARCHITECTURE_X86_64),
                         "a.d/deps.txt.lock");

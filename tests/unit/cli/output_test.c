@@ -289,7 +289,7 @@ static void a_file_is_read_up_to_the_limit(void **state)
     assert_true(fd >= 0);
     assert_int_equal(write(fd, "0123456789", 10), 10);
     assert_int_equal(close(fd), 0);
-    struct buffer b = {0};
+    struct buffer b = {};
     struct errmsg msg = {.text = ""};
     assert_int_equal(input_read(path, 10, &b, &msg).code, STATUS_OK);
     assert_int_equal(b.size, 10);
@@ -307,7 +307,7 @@ static void a_file_is_read_up_to_the_limit(void **state)
 static void a_folder_is_no_payload(void **state)
 {
     (void)state;
-    struct buffer b = {0};
+    struct buffer b = {};
     struct errmsg msg = {.text = ""};
     assert_int_not_equal(input_read("/tmp", 10, &b, &msg).code, STATUS_OK);
     assert_non_null(strstr(msg.text, "/tmp: "));

@@ -101,7 +101,7 @@ static void the_view_of_a_cluster_has_all_pages(void **state)
 static void pages_get_the_timeout_of_the_caller(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     assert_int_equal(cli_rows(NULL, "functions", "", ASK_MS, &a).rows_count, 2);
     assert_int_equal(last_timeout_ms, ASK_MS);
     arena_close(&a);
@@ -110,7 +110,7 @@ static void pages_get_the_timeout_of_the_caller(void **state)
 static void a_refused_page_leaves_no_rows(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     last_page_code = STATUS_DENIED;
     const struct records r = cli_rows(NULL, "functions", "", ASK_MS, &a);
     last_page_code = STATUS_OK;

@@ -7,7 +7,7 @@ static void a_large_payload_needs_a_deployed_function(void **state)
 {
     (void)state;
     const struct cli cli = {.options = {.file = "/dev/zero"}, .argc = 1};
-    struct buffer payload = {0};
+    struct buffer payload = {};
     struct errmsg msg = {.text = ""};
     assert_int_equal(payload_read(&cli, PAYLOAD_BYTES_MAX, &payload, &msg).code, STATUS_INVALID);
     assert_non_null(strstr(msg.text, "for a function that you have deployed, skep spawn --wait"));

@@ -56,7 +56,7 @@ static void only_an_add_has_the_token(void **state)
                                  .user_data = "u\n",
                                  .order = &(struct record){.fields = fields, .fields_count = 3}};
     for (r.action = PROVIDER_ADD; r.action <= PROVIDER_LIST; r.action++) {
-        struct buffer text = {0};
+        struct buffer text = {};
         assert_true(status_is_ok(provider_request_encode(&r, &text)));
         assert_true(status_is_ok(buffer_append(&text, "", 1)));
         assert_string_equal((const char *)text.data, expected[r.action]);
@@ -110,7 +110,7 @@ static void a_malformed_answer_is_refused_with_its_field(void **state)
 static enum status_code decode_repeated(const char *head, const char *piece, size_t count,
                                         const char *tail, enum provider_action action)
 {
-    struct buffer text = {0};
+    struct buffer text = {};
     for (size_t i = 0; i < count; i++) {
         assert_true(status_is_ok(buffer_printf(&text, "%s%s", i == 0 ? head : "", piece)));
     }

@@ -14,7 +14,7 @@
 static void expect(void (*redact)(struct bytes, struct buffer *), const char *text,
                    const char *left)
 {
-    struct buffer out = {0};
+    struct buffer out = {};
     redact(bytes_of(text, strlen(text)), &out);
     assert_int_equal(buffer_put_u8(&out, 0).code, STATUS_OK);
     assert_string_equal((const char *)out.data, left);

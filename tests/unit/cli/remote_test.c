@@ -76,7 +76,7 @@ static void a_script_gets_its_arguments_as_they_are(void **state)
 {
     (void)state;
     const char *word = "a b'c\"d $(exit 1) `exit 1` \\ \\' * ;\n#~";
-    struct buffer command = {0}, line = {0};
+    struct buffer command = {}, line = {};
     struct child c = {.pid = 0};
     ssh_command("printf '[%s]' \"$@\"", (const char *[]){word, "", "-n", NULL}, &command);
     /* The function stands for the outer shell, which would call sudo. */
@@ -392,7 +392,7 @@ static void an_upgrade_tests_a_node_that_is_not_reserved(void **state)
     struct record nodes[] = {ROW(F("name", "n1"), F("state", "ready"), F("reserved_for", "ml")),
                              ROW(F("name", "n2"), F("state", "ready"))};
     hosts_add("n1,n2", HOST_AGENT);
-    upgrade_plan_make(&hosts, &(struct records){0}, &(struct records)RECORDS(nodes),
+    upgrade_plan_make(&hosts, &(struct records){}, &(struct records)RECORDS(nodes),
                       packages.version);
     assert_int_equal(host("n2")->stage, STAGE_FIRST_NODE);
 }
@@ -405,7 +405,7 @@ static void pools_replace_only_machines_of_another_build(void **state)
     hosts_add("new,old", HOST_AGENT);
     host("new")->examined = host("old")->examined = false;
     host("new")->stage = host("old")->stage = STAGE_POOL;
-    upgrade_plan_make(&hosts, &(struct records){0}, &(struct records)RECORDS(nodes),
+    upgrade_plan_make(&hosts, &(struct records){}, &(struct records)RECORDS(nodes),
                       packages.version);
     assert_string_equal(host("new")->action, "up to date");
     assert_string_equal(host("old")->action, "left to its pool");

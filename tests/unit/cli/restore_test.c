@@ -52,7 +52,7 @@ bool stub_backup_examine(struct cli *cli, const char *path, struct backup_file *
 {
     (void)cli;
     (void)path;
-    struct buffer bytes = {0};
+    struct buffer bytes = {};
     struct errmsg msg;
     char name[32];
     kit_backup(&f.kit->scheduler, STATE_BYTES, NULL, &bytes);

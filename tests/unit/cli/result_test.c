@@ -214,7 +214,7 @@ static void the_longest_timeout_waits(void **state)
 static int many(bool *told)
 {
     struct cli cli = {.json = false};
-    struct id_list ids = {0};
+    struct id_list ids = {};
     for (size_t i = 0; i < MANY; i++) {
         assert_true(status_is_ok(id_list_put(&ids, (struct id128){1, i})));
     }
@@ -249,7 +249,7 @@ static void a_gateway_is_asked_for_few_outputs_until_they_prove_small(void **sta
 {
     (void)state;
     struct cli cli = {.json = false};
-    struct id_list ids = {0};
+    struct id_list ids = {};
     bool told = false;
     for (size_t i = 0; i < 80; i++) {
         assert_true(status_is_ok(id_list_put(&ids, (struct id128){1, i})));

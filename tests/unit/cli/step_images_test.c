@@ -55,7 +55,7 @@ static void a_long_build_keeps_using_its_finished_layers(void **state)
     struct image_spec image = step_image_planned;
     image.digest.v[0] = 7;
     const struct command put = {.type = COMMAND_IMAGE_PUT, .command_image_put.spec = &image};
-    struct buffer encoded = {0};
+    struct buffer encoded = {};
     assert_int_equal(command_encode(&put, &encoded).code, STATUS_OK);
     hex_format(bytes_of(encoded.data, encoded.size), spec_hex);
     buffer_close(&encoded);

@@ -42,7 +42,7 @@ static void each_input_changes_the_key(void **state)
                                                {.needs = {.layers = &packages, .layers_count = 1}}};
     struct digest keys[COUNT(steps) + COUNT(layers)];
     for (size_t i = 0; i < COUNT(keys); i++) {
-        struct step_layer l = i < COUNT(layers) ? layers[i] : (struct step_layer){0};
+        struct step_layer l = i < COUNT(layers) ? layers[i] : (struct step_layer){};
         l.steps = i < COUNT(layers) ? steps : &steps[i - COUNT(layers)];
         l.count = 1;
         keys[i] = step_layer_key(&l);

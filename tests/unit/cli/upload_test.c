@@ -38,7 +38,7 @@ static bool upload(void *data, int *code)
 
 static bool deploy(const char *refused_with, unsigned times)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct message answer;
     int code = CLI_DONE;
     refusal = refused_with;

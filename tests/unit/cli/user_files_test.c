@@ -155,7 +155,7 @@ static void a_deploy_under_gvisor_names_the_volumes_without_locks(void **state)
                                            .volumes = volumes,
                                            .volumes_count = rows[i].count};
         FILE *to = listen_open();
-        deploy_warnings_of_function(to, &spec, &(struct package_list){0});
+        deploy_warnings_of_function(to, &spec, &(struct package_list){});
         expect_said(to, rows[i].says);
     }
 }
@@ -199,7 +199,7 @@ static void a_deploy_says_that_a_rate_limits_no_web_request(void **state)
     for (unsigned web = 0; web <= 1; web++) {
         const struct function_spec spec = {.runtime = "c", .web = web != 0, .rate_milli = 1000};
         FILE *to = listen_open();
-        deploy_warnings_of_function(to, &spec, &(struct package_list){0});
+        deploy_warnings_of_function(to, &spec, &(struct package_list){});
         expect_said(to, web != 0 ? "limits no web request" : "");
     }
 }
@@ -207,7 +207,7 @@ static void a_deploy_says_that_a_rate_limits_no_web_request(void **state)
 static void watch_sees_uploaded_files_the_manifest_and_the_payload(void **state)
 {
     struct folder f;
-    const struct source_scope unknown = {0};
+    const struct source_scope unknown = {};
     char payload[PATH_BYTES], log[PATH_BYTES];
     (void)state;
     folder_open(&f);
@@ -250,10 +250,10 @@ static void watch_sees_only_what_a_dockerfile_reads(void **state)
     text_put(&f, "skep.yaml", "name: f\nimage: ./Dockerfile\nweb: {}\n");
     text_put(&f, "Dockerfile", "FROM scratch\nCOPY src /\n");
     text_put(&f, ".dockerignore", "**/node_modules\n");
-    struct cli cli = {0};
+    struct cli cli = {};
     struct deployment d;
     int code;
-    assert_true(deployment_open(&d, &cli, f.path, (struct deployment_choice){0}, &code));
+    assert_true(deployment_open(&d, &cli, f.path, (struct deployment_choice){}, &code));
     d.context_reads = json_pack("[s]", "src");
     struct source_scope scope;
     source_scope_take(&scope, &d);

@@ -23,7 +23,7 @@ static struct weight_model model_of(struct weight_file *files, size_t shards, ui
 
 static uint64_t largest_layer(const struct weight_model *m)
 {
-    uint64_t bytes[SHARDS_MAX] = {0}, largest = 0;
+    uint64_t bytes[SHARDS_MAX] = {}, largest = 0;
     for (const struct weight_file *f = m->files; f < m->files + m->count; f++) {
         assert_true(f->layer < m->layers);
         bytes[f->layer] += f->bytes;
@@ -92,7 +92,7 @@ static void the_smallest_parts_are_merged(void **state)
     (void)state;
     static const char *const names[] = {"a", "b", "c", "d"};
     static const uint64_t sizes[] = {9, 1, 8, 2};
-    struct project p = {.arena = {0}};
+    struct project p = {.arena = {}};
     struct build b = {.project = &p};
     for (size_t i = 0; i < 4; i++) {
         build_part_add(&b, names[i], names[i], names[i])->bytes = sizes[i];
@@ -112,7 +112,7 @@ static void the_smallest_parts_are_merged(void **state)
 static void a_lock_is_read_with_and_without_sizes(void **state)
 {
     (void)state;
-    struct project p = {.arena = {0}};
+    struct project p = {.arena = {}};
     struct build b = {.project = &p};
     struct model_section s;
     assert_true(model_lock_find(&b, OLD_SECTION "c/d\n", "a/b *.bin", &s));
@@ -138,7 +138,7 @@ static void sizes_must_match_the_files(void **state)
                                         "  content 10000000000000 - z\n",
                                         "  content 1 ../x z\n",
                                         "  content 1\n"};
-    struct project p = {.arena = {0}};
+    struct project p = {.arena = {}};
     struct build b = {.project = &p};
     struct model_section s;
     for (size_t i = 0; i < sizeof rests / sizeof rests[0]; i++) {
@@ -152,7 +152,7 @@ static void a_merge_conflict_keeps_the_commit_but_no_partial_list(void **state)
 {
     (void)state;
     static const char *const markers[] = {"<<<<<<< HEAD", "||||||| base", "=======", ">>>>>>> b"};
-    struct project p = {.arena = {0}};
+    struct project p = {.arena = {}};
     struct build b = {.project = &p};
     struct model_section s;
     for (size_t i = 0; i < sizeof markers / sizeof markers[0]; i++) {

@@ -13,7 +13,7 @@
 static void memory_is_aligned_and_apart(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     unsigned char *p[200];
     for (size_t i = 0; i < 200; i++) {
         p[i] = arena_alloc(&a, i * 7);
@@ -33,7 +33,7 @@ static void memory_is_aligned_and_apart(void **state)
 static void blocks_larger_than_ordinary_are_served(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     char *small = arena_text(&a, "small", 5);
     unsigned char *big = arena_alloc(&a, 10 * ARENA_BLOCK_BYTES);
     assert_non_null(big);
@@ -45,7 +45,7 @@ static void blocks_larger_than_ordinary_are_served(void **state)
 static void zalloc_clears_used_memory(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     memset(arena_alloc(&a, 4096), 0xFF, 4096);
     arena_reset(&a);
     const unsigned char *p = arena_zalloc(&a, 16, 256);
@@ -59,7 +59,7 @@ static void zalloc_clears_used_memory(void **state)
 static void overflowing_count_is_refused(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     assert_null(arena_zalloc(&a, SIZE_MAX / 2, 3));
     assert_null(arena_alloc(&a, SIZE_MAX));
     assert_null(arena_alloc(&a, SIZE_MAX - 8));
@@ -95,7 +95,7 @@ static void limit_counts_what_alignment_adds(void **state)
 static void text_is_copied_with_a_nul(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     char from[] = "abcdef";
     char *text = arena_text(&a, from, 3);
     from[0] = 'X';
@@ -107,7 +107,7 @@ static void text_is_copied_with_a_nul(void **state)
 static void reset_keeps_one_block_for_the_next_use(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     for (int i = 0; i < 100; i++) {
         assert_non_null(arena_alloc(&a, 1000));
     }
@@ -122,7 +122,7 @@ static void reset_keeps_one_block_for_the_next_use(void **state)
 static void out_of_memory_leaves_what_was_there(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     mem_fault(0, 1);
     assert_null(arena_alloc(&a, 10));
     assert_int_equal(mem_fault_clear(), 1);

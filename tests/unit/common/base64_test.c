@@ -23,7 +23,7 @@ static void the_vectors_of_the_rfc_go_both_ways(void **state)
     static const char *const rows[][2] = {
         {"", ""}, {"f", "Zg=="}, {"fo", "Zm8="}, {"foo", "Zm9v"}, {"foobar", "Zm9vYmFy"}};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct buffer text = {0};
+        struct buffer text = {};
         assert_true(status_is_ok(base64_encode(bytes_of(rows[i][0], strlen(rows[i][0])), &text)));
         assert_true(
             bytes_equal(bytes_of(text.data, text.size), bytes_of(rows[i][1], strlen(rows[i][1]))));

@@ -19,7 +19,7 @@ static void assert_ok(struct status s)
 static void appended_bytes_are_kept_in_order(void **state)
 {
     (void)state;
-    struct buffer b = {0};
+    struct buffer b = {};
     for (int i = 0; i < 1000; i++) {
         uint8_t byte = (uint8_t)i;
         assert_ok(buffer_append(&b, &byte, 1));
@@ -34,7 +34,7 @@ static void appended_bytes_are_kept_in_order(void **state)
 static void close_is_safe_twice_and_leaves_a_usable_buffer(void **state)
 {
     (void)state;
-    struct buffer b = {0};
+    struct buffer b = {};
     buffer_close(&b);
     assert_ok(buffer_append(&b, "x", 1));
     buffer_close(&b);
@@ -49,7 +49,7 @@ static void close_is_safe_twice_and_leaves_a_usable_buffer(void **state)
 static void appending_nothing_is_fine(void **state)
 {
     (void)state;
-    struct buffer b = {0};
+    struct buffer b = {};
     assert_ok(buffer_append(&b, NULL, 0));
     assert_int_equal(b.size, 0);
     buffer_close(&b);
@@ -58,7 +58,7 @@ static void appending_nothing_is_fine(void **state)
 static void reserve_of_the_impossible_is_nomem(void **state)
 {
     (void)state;
-    struct buffer b = {0};
+    struct buffer b = {};
     assert_ok(buffer_append(&b, "abc", 3));
     assert_int_equal(buffer_reserve(&b, SIZE_MAX).code, STATUS_NOMEM);
     assert_int_equal(buffer_reserve(&b, SIZE_MAX - 3).code, STATUS_NOMEM);
@@ -71,7 +71,7 @@ static void reserve_of_the_impossible_is_nomem(void **state)
 static void reserved_room_takes_the_bytes_without_allocating(void **state)
 {
     (void)state;
-    struct buffer b = {0};
+    struct buffer b = {};
     assert_ok(buffer_reserve(&b, 300));
     mem_fault(0, 1);
     for (int i = 0; i < 300; i++) {
@@ -84,7 +84,7 @@ static void reserved_room_takes_the_bytes_without_allocating(void **state)
 static void printf_appends_without_the_nul(void **state)
 {
     (void)state;
-    struct buffer b = {0};
+    struct buffer b = {};
     assert_ok(buffer_printf(&b, "%s-%d", "a", 12));
     assert_ok(buffer_printf(&b, "%s", ""));
     assert_ok(buffer_printf(&b, "%0100d", 1));
@@ -97,7 +97,7 @@ static void printf_appends_without_the_nul(void **state)
 static void consume_moves_the_rest_down(void **state)
 {
     (void)state;
-    struct buffer b = {0};
+    struct buffer b = {};
     assert_ok(buffer_append(&b, "abcdef", 6));
     buffer_consume(&b, 0);
     buffer_consume(&b, 2);
@@ -134,7 +134,7 @@ static void every_append_survives_oom_unchanged(void **state)
 {
     (void)state;
     for (int kind = 0; kind <= 6; kind++) {
-        struct buffer b = {0};
+        struct buffer b = {};
         while (b.size < b.capacity || b.size == 0) {
             assert_ok(buffer_put_u8(&b, 0xAA));
         }
@@ -159,7 +159,7 @@ static void numbers_are_little_endian(void **state)
     static const uint8_t golden[] = {0x01, 0x03, 0x02, 0x07, 0x06, 0x05, 0x04,
                                      0x0F, 0x0E, 0x0D, 0x0C, 0x0B, 0x0A, 0x09,
                                      0x08, 0x02, 0,    0,    0,    'h',  'i'};
-    struct buffer b = {0};
+    struct buffer b = {};
     assert_ok(buffer_put_u8(&b, 0x01));
     assert_ok(buffer_put_u16(&b, 0x0203));
     assert_ok(buffer_put_u32(&b, 0x04050607));
@@ -239,8 +239,8 @@ static void blob_that_claims_more_than_there_is_fails(void **state)
 static void empty_blob_is_no_failure(void **state)
 {
     (void)state;
-    struct buffer b = {0};
-    assert_ok(buffer_put_blob(&b, (struct bytes){0}));
+    struct buffer b = {};
+    assert_ok(buffer_put_blob(&b, (struct bytes){}));
     struct reader r = reader_of(bytes_of(b.data, b.size));
     assert_int_equal(reader_blob(&r, 0).size, 0);
     assert_false(r.failed);
@@ -250,7 +250,7 @@ static void empty_blob_is_no_failure(void **state)
 static void blob_over_32_bits_is_refused(void **state)
 {
     (void)state;
-    struct buffer b = {0};
+    struct buffer b = {};
     const struct bytes huge = {(const uint8_t *)"", (size_t)UINT32_MAX + 1};
     assert_int_equal(buffer_put_blob(&b, huge).code, STATUS_LIMIT);
     assert_int_equal(b.size, 0);
@@ -259,7 +259,7 @@ static void blob_over_32_bits_is_refused(void **state)
 static void equal_looks_at_size_and_content(void **state)
 {
     (void)state;
-    assert_true(bytes_equal((struct bytes){0}, bytes_of("x", 0)));
+    assert_true(bytes_equal((struct bytes){}, bytes_of("x", 0)));
     assert_true(bytes_equal(bytes_of("ab", 2), bytes_of("ab", 2)));
     assert_false(bytes_equal(bytes_of("ab", 2), bytes_of("ab", 1)));
     assert_false(bytes_equal(bytes_of("ab", 2), bytes_of("ac", 2)));

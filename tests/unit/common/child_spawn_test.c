@@ -87,7 +87,7 @@ static void signals_are_unblocked_by_default(void **state)
     (void)sigemptyset(&set);
     (void)sigaddset(&set, SIGUSR2);
     assert_int_equal(sigprocmask(SIG_SETMASK, &set, NULL), 0);
-    assert_int_equal(status_field("SigBlk:", (struct child_options){0}), 0);
+    assert_int_equal(status_field("SigBlk:", (struct child_options){}), 0);
     assert_int_equal(status_field("SigBlk:", (struct child_options){.keep_mask = true}),
                      BIT(SIGUSR2));
 }
@@ -110,7 +110,7 @@ static void the_environment_is_inherited_or_replaced(void **state)
     (void)state;
     char *const env[] = {"ONLY=this", NULL};
     assert_int_equal(setenv("OURS", "yes", 1), 0);
-    assert_string_equal(output_of(ARGS("printenv", "OURS"), (struct child_options){0}), "yes\n");
+    assert_string_equal(output_of(ARGS("printenv", "OURS"), (struct child_options){}), "yes\n");
     assert_string_equal(output_of(ARGS("printenv"), (struct child_options){.env = env}),
                         "ONLY=this\n");
 }
@@ -118,7 +118,7 @@ static void the_environment_is_inherited_or_replaced(void **state)
 static void a_missing_program_is_named(void **state)
 {
     (void)state;
-    const struct child_options options = {0};
+    const struct child_options options = {};
     struct errmsg msg;
     pid_t pid = -1;
     assert_int_equal(child_spawn("/nowhere", ARGS("x"), &options, &pid, &msg).code,

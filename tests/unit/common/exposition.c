@@ -218,7 +218,7 @@ static const char *parse_histogram(struct parser *p, const struct sample *s)
 static const char *parse_sample(struct parser *p, const char *line)
 {
     static struct sample s;
-    s = (struct sample){0};
+    s = (struct sample){};
     const char *at = line;
     if (p->stage < 2) {
         return "sample before HELP and TYPE";
@@ -268,7 +268,7 @@ static const char *parse_lines(char *text)
 {
     static struct parser p;
     static char *samples[LINES_MAX];
-    p = (struct parser){0};
+    p = (struct parser){};
     size_t count = 0;
     const char *error = NULL;
     for (char *line = text; *line != '\0' && error == NULL;) {

@@ -112,7 +112,7 @@ static void reads_stop_at_the_limit_or_the_end(void **state)
     static const char *const expected[] = {"", "o", "ol", "old", "old"};
     for (size_t max = 0; max < 5; max++) {
         char text[8];
-        struct buffer all = {0};
+        struct buffer all = {};
         AUTO_CLOSE int fd = file_in_memory("test", TEXT("old"));
         assert_int_equal(file_read_at(fd, text, max, 0), strlen(expected[max]));
         assert_true(file_read_text(AT_FDCWD, "d/a", 0, text, max + 1));
@@ -129,7 +129,7 @@ static void short_reads_are_continued(void **state)
     (void)state;
     int ends[2];
     char text[3] = "";
-    struct buffer all = {0};
+    struct buffer all = {};
     assert_int_equal(socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends), 0);
     AUTO_CLOSE int fd = ends[0];
     for (const char *at = "abcd"; *at != '\0'; at++) {
@@ -149,7 +149,7 @@ static void an_endless_file_ends_at_the_limit_or_without_memory(void **state)
     enum { MAX = 200000 };
     AUTO_CLOSE int fd = open("/dev/zero", O_RDONLY | O_CLOEXEC);
     for (unsigned delay = 0, faults = 1; faults > 0; delay++) {
-        struct buffer all = {0};
+        struct buffer all = {};
         mem_fault(delay, 1);
         const int error = file_read_all(fd, MAX, &all) ? 0 : errno;
         faults = mem_fault_clear();
@@ -162,7 +162,7 @@ static void an_endless_file_ends_at_the_limit_or_without_memory(void **state)
 static void a_regular_file_takes_one_allocation(void **state)
 {
     (void)state;
-    struct buffer all = {0};
+    struct buffer all = {};
     AUTO_CLOSE int fd = file_in_memory("test", TEXT(""));
     assert_true(file_write_at(fd, TEXT("z"), (1 << 18) - 1));
     mem_fault(1, 1);
@@ -175,7 +175,7 @@ static void a_regular_file_takes_one_allocation(void **state)
 static void a_range_is_whole_or_fails(void **state)
 {
     (void)state;
-    struct buffer part = {0};
+    struct buffer part = {};
     AUTO_CLOSE int fd = file_in_memory("test", TEXT("old"));
     mem_fault(0, 1);
     assert_int_equal(file_range_read(fd, 1, 2, &part, "a", NULL).code, STATUS_NOMEM);
@@ -190,7 +190,7 @@ static void a_symbolic_link_can_be_refused(void **state)
 {
     (void)state;
     char text[8] = "x";
-    struct file_draft d = {0};
+    struct file_draft d = {};
     assert_int_equal(symlink("a", "d/link"), 0);
     assert_false(file_read_text(AT_FDCWD, "d/link", O_NOFOLLOW, text, sizeof text));
     assert_int_equal(errno, ELOOP);
@@ -274,7 +274,7 @@ static void an_unsynced_draft_only_writes_and_renames(void **state)
 {
     (void)state;
     AUTO_CLOSE int dir = open("d", O_PATH | O_CLOEXEC);
-    AUTO_DRAFT struct file_draft d = {0};
+    AUTO_DRAFT struct file_draft d = {};
     assert_true(file_draft_open(&d, dir, "a", "a.new", 0400));
     assert_int_equal(access("d/a.new", F_OK), 0);
     assert_true(file_draft_commit(&d, TEXT("new"), FILE_UNSYNCED));
@@ -300,7 +300,7 @@ static void an_edited_configuration_is_synced_with_its_directory(void **state)
 static void saved_contexts_are_synced_with_their_directory(void **state)
 {
     (void)state;
-    const struct context_config none = {0};
+    const struct context_config none = {};
     assert_int_equal(context_config_save(&none, "d/a", NULL).code, STATUS_OK);
     assert_string_equal(disk.steps, "wfrd");
 }

@@ -25,7 +25,7 @@ static enum status_code add(struct metrics_merge *m, const char *daemon, const c
 
 static void expect_text(const struct metrics_merge *m, const char *text)
 {
-    struct buffer out = {0};
+    struct buffer out = {};
     assert_int_equal(metrics_merge_print(m, &out).code, STATUS_OK);
     assert_int_equal(out.size, m->bytes);
     assert_int_equal(buffer_append(&out, "", 1).code, STATUS_OK);
@@ -55,7 +55,7 @@ static void whatever_a_registry_prints_is_taken(void **state)
     static const struct metric_def odd = {"skep_odd", "A \\ and a\n\"line\".", 1, NULL, 0};
     static const struct metric_def took = {"skep_took_seconds", "Time.", 1000000, bounds, 2};
     struct metrics *r;
-    struct buffer text = {0};
+    struct buffer text = {};
     struct metrics_merge m = {.bytes_max = 4096};
     assert_int_equal(metrics_open(&r, 0).code, STATUS_OK);
     gauge_set(metrics_gauge(r, &odd, METRIC_LABELS({"v", "\xff\n\\\"\xc3\xa4"})), -1.5e300);
@@ -180,7 +180,7 @@ static void half_a_text_is_never_printed(void **state)
 {
     (void)state;
     struct metrics_merge m = {.bytes_max = 4096};
-    struct buffer out = {0};
+    struct buffer out = {};
     assert_int_equal(add(&m, "s1", A "skep_a 1\n"), STATUS_OK);
     mem_fault(0, 1);
     assert_int_equal(add(&m, "s2", H "skep_h_sum 1\n"), STATUS_NOMEM);

@@ -23,7 +23,7 @@ static uint32_t consume(struct stream_window *w, uint64_t space, uint64_t bytes,
 static void a_window_doubles_with_each_round_trip(void **state)
 {
     (void)state;
-    struct stream_window w = {0};
+    struct stream_window w = {};
     for (uint32_t window = INITIAL; window <= MAX / 2; window *= 2, now_ms += 200) {
         assert_int_equal(INITIAL + consume(&w, 1, window, MAX), 2 * window);
     }
@@ -35,7 +35,7 @@ static void a_window_doubles_with_each_round_trip(void **state)
 static void a_slow_stream_and_a_hop_without_budget_get_no_growth(void **state)
 {
     (void)state;
-    struct stream_window tokens = {0}, capped = {0};
+    struct stream_window tokens = {}, capped = {};
     for (unsigned i = 0; i < 1000; i++, now_ms += 4000) {
         assert_int_equal(consume(&tokens, 1, 17 << 10, MAX), 0);
         assert_int_equal(consume(&capped, 1, INITIAL, 0), 0);
@@ -45,7 +45,7 @@ static void a_slow_stream_and_a_hop_without_budget_get_no_growth(void **state)
 static void a_window_shrinks_only_by_what_is_consumed(void **state)
 {
     (void)state;
-    struct stream_window w = {0};
+    struct stream_window w = {};
     assert_int_equal(consume(&w, 1, MAX, MAX), MAX);
     for (uint32_t left = MAX; left > 0; left -= 16 << 10) {
         now_ms += 4000;

@@ -12,7 +12,7 @@
 
 static void expect_filtered(const char *text, const char *expected)
 {
-    struct buffer out = {0};
+    struct buffer out = {};
     struct errmsg msg = {.text = ""};
     assert_true(status_is_ok(tenant_metrics_filter(bytes_of(text, strlen(text)), &out, &msg)));
     assert_true(status_is_ok(buffer_append(&out, "", 1)));
@@ -22,7 +22,7 @@ static void expect_filtered(const char *text, const char *expected)
 
 static void expect_refused(struct bytes text, const char *why)
 {
-    struct buffer out = {0};
+    struct buffer out = {};
     struct errmsg msg = {.text = ""};
     assert_int_equal(tenant_metrics_filter(text, &out, &msg).code, STATUS_INVALID);
     assert_non_null(strstr(msg.text, why));

@@ -21,7 +21,7 @@ static void controls_are_replaced_wherever_a_text_is_divided(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         for (size_t cut = 0; cut <= strlen(rows[i][0]); cut++) {
-            struct terminal_filter f = {0};
+            struct terminal_filter f = {};
             char out[2 * TERMINAL_FILTER_BYTES];
             struct bytes head = bytes_of(rows[i][0], cut);
             struct bytes tail = bytes_of(rows[i][0] + cut, strlen(rows[i][0]) - cut);
@@ -37,7 +37,7 @@ static void controls_are_replaced_wherever_a_text_is_divided(void **state)
 static void a_long_text_comes_in_whole_pieces(void **state)
 {
     char text[3 * TERMINAL_FILTER_BYTES + 1], out[TERMINAL_FILTER_BYTES];
-    struct terminal_filter f = {0};
+    struct terminal_filter f = {};
     size_t done = 0;
     (void)state;
     for (size_t i = 0; i < sizeof text; i++) {

@@ -23,7 +23,7 @@ enum {
 static inline void tar_header(struct buffer *out, char type, const char *path, const char *target,
                               uint64_t size)
 {
-    uint8_t h[TAR_BLOCK_BYTES] = {0};
+    uint8_t h[TAR_BLOCK_BYTES] = {};
     (void)snprintf((char *)h, 100, "%s", path);
     memcpy(h + 100, "0000644", 7);
     memcpy(h + 108, "0000000", 7);

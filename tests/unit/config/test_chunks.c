@@ -106,7 +106,7 @@ static void a_package_travels_through_a_store(void **state)
     struct folder code;
     struct package p;
     struct chunk_list l;
-    struct buffer chunk = {0};
+    struct buffer chunk = {};
     struct errmsg msg = {""};
     char path[PATH_BYTES];
     struct stat st;
@@ -153,7 +153,7 @@ static void a_missing_chunk_stops_the_unpacking(void **state)
 static void what_is_put_is_got(void **state)
 {
     struct store_state *s = opened(state);
-    struct buffer out = {0};
+    struct buffer out = {};
     struct errmsg msg = {""};
     struct digest d = put_text(s->store, "hello");
     assert_true(chunk_store_has(s->store, &d));
@@ -173,7 +173,7 @@ static void putting_again_changes_nothing(void **state)
 static void an_unknown_chunk_is_not_found(void **state)
 {
     struct store_state *s = opened(state);
-    struct buffer out = {0};
+    struct buffer out = {};
     struct errmsg msg = {""};
     struct digest d = digest_of_text("nowhere");
     assert_false(chunk_store_has(s->store, &d));
@@ -220,7 +220,7 @@ static void damage_on_disk_is_corrupt_and_can_be_mended(void **state)
     struct store_state *s = opened(state);
     for (size_t i = 0; i < sizeof damages / sizeof damages[0]; i++) {
         char path[PATH_BYTES];
-        struct buffer out = {0};
+        struct buffer out = {};
         struct errmsg msg = {""};
         struct digest d = put_text(s->store, "hello");
         chunk_path(s, &d, path);
@@ -242,7 +242,7 @@ static void a_huge_file_in_a_chunks_place_is_corrupt(void **state)
 {
     struct store_state *s = opened(state);
     char path[PATH_BYTES];
-    struct buffer out = {0};
+    struct buffer out = {};
     struct errmsg msg = {""};
     struct digest d = put_text(s->store, "hello");
     chunk_path(s, &d, path);
@@ -356,7 +356,7 @@ static void out_of_memory_is_reported(void **state)
     struct store_state *s = opened(state);
     struct digest d = put_text(s->store, "hello");
     struct errmsg msg = {""};
-    struct buffer out = {0};
+    struct buffer out = {};
     mem_fault(0, 1);
     assert_int_equal(chunk_store_get(s->store, &d, &out, &msg).code, STATUS_NOMEM);
     assert_int_equal(mem_fault_clear(), 1);

@@ -75,7 +75,7 @@ static struct digest put(struct fixture *f, unsigned n)
 static enum status_code get(struct fixture *f, unsigned n)
 {
     char text[TEXT_BYTES];
-    struct buffer got = {0};
+    struct buffer got = {};
     const struct chunk_write w = write_of(n, text);
     const struct status s = chunk_store_get(f->store, &w.digest, &got, NULL);
     assert_int_equal(got.size, status_is_ok(s) ? w.data.size : 0);
@@ -87,7 +87,7 @@ static enum status_code get(struct fixture *f, unsigned n)
 static glob_t files(const struct fixture *f)
 {
     char pattern[PATH_BYTES + 8];
-    glob_t found = {0};
+    glob_t found = {};
     (void)snprintf(pattern, sizeof pattern, "%s/*/*", f->path);
     (void)glob(pattern, 0, NULL, &found);
     return found;
@@ -283,7 +283,7 @@ static void collection_removes_an_earlier_cluster_and_waits_for_the_key(void **s
     chunk_store_encrypt(f->store);
     (void)put(f, 0);
     reopen(f, 1 << 20);
-    struct digest kept = {{0}};
+    struct digest kept = {};
     assert_int_equal(chunk_store_collect(f->store, keep_this, &kept, NULL, NULL).code, STATUS_OK);
     assert_int_equal(chunk_store_census(f->store).chunks, 1);
     key_add(f, 1, 99);

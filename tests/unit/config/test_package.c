@@ -13,7 +13,7 @@ static struct buffer packed(const struct folder *f)
 {
     struct package p;
     struct errmsg msg = {""};
-    struct buffer out = {0};
+    struct buffer out = {};
     struct status s = package_open(&p, f->path, &msg);
     assert_string_equal(msg.text, "");
     assert_true(status_is_ok(s));
@@ -351,7 +351,7 @@ static void a_nested_skepignore_applies_below_its_directory(void **state)
         "keys/old/top", "keys2/a.pem", "gone/a"};
     struct folder f;
     struct package_list list;
-    struct buffer all = {0};
+    struct buffer all = {};
     (void)state;
     folder_open(&f);
     folder_put(&f, "keys");
@@ -523,7 +523,7 @@ static void paths_that_leave_the_folder_are_refused(void **state)
                                         ".",       "./evil", "a//b",         ""};
     (void)state;
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
-        struct buffer archive = {0};
+        struct buffer archive = {};
         char message[128];
         tar_file(&archive, "good", "x");
         tar_file(&archive, paths[i], "evil");
@@ -539,7 +539,7 @@ static void links_that_leave_the_folder_are_refused(void **state)
     static const char *const targets[] = {"/etc", "..", "../..", "a/../..", "./..", "../evil"};
     (void)state;
     for (size_t i = 0; i < sizeof targets / sizeof targets[0]; i++) {
-        struct buffer archive = {0};
+        struct buffer archive = {};
         tar_header(&archive, TAR_SYMLINK, "link", targets[i], 0);
         tar_end(&archive);
         unpack_refused(&archive, STATUS_INVALID,
@@ -549,7 +549,7 @@ static void links_that_leave_the_folder_are_refused(void **state)
 
 static void nothing_is_written_through_a_link(void **state)
 {
-    struct buffer archive = {0};
+    struct buffer archive = {};
     (void)state;
     tar_header(&archive, TAR_FOLDER, "real/", NULL, 0);
     tar_header(&archive, TAR_SYMLINK, "link", "real", 0);
@@ -561,7 +561,7 @@ static void nothing_is_written_through_a_link(void **state)
 
 static void a_file_over_a_link_is_refused(void **state)
 {
-    struct buffer archive = {0};
+    struct buffer archive = {};
     (void)state;
     tar_file(&archive, "target", "good");
     tar_header(&archive, TAR_SYMLINK, "link", "target", 0);
@@ -573,14 +573,14 @@ static void a_file_over_a_link_is_refused(void **state)
 static void hard_links_and_devices_are_refused(void **state)
 {
     static const char types[] = {TAR_CHARACTER, TAR_BLOCK, TAR_FIFO};
-    struct buffer archive = {0};
+    struct buffer archive = {};
     (void)state;
     tar_file(&archive, "a", "x");
     tar_header(&archive, TAR_HARDLINK, "b", "a", 0);
     tar_end(&archive);
     unpack_refused(&archive, STATUS_INVALID, "archive entry \"b\": hard links are not supported");
     for (size_t i = 0; i < sizeof types; i++) {
-        struct buffer devices = {0};
+        struct buffer devices = {};
         tar_header(&devices, types[i], "dev", NULL, 0);
         tar_end(&devices);
         unpack_refused(&devices, STATUS_INVALID,
@@ -590,7 +590,7 @@ static void hard_links_and_devices_are_refused(void **state)
 
 static void huge_sizes_are_refused_before_writing(void **state)
 {
-    struct buffer archive = {0};
+    struct buffer archive = {};
     (void)state;
     tar_header(&archive, TAR_FILE, "big", NULL, UINT64_C(8) << 30);
     tar_data(&archive, "little");
@@ -601,7 +601,7 @@ static void huge_sizes_are_refused_before_writing(void **state)
 
 static void files_without_their_folder_are_refused(void **state)
 {
-    struct buffer archive = {0};
+    struct buffer archive = {};
     (void)state;
     tar_file(&archive, "lib/a", "x");
     tar_end(&archive);
@@ -611,7 +611,7 @@ static void files_without_their_folder_are_refused(void **state)
 
 static void a_file_is_no_folder(void **state)
 {
-    struct buffer archive = {0};
+    struct buffer archive = {};
     (void)state;
     tar_file(&archive, "lib", "x");
     tar_file(&archive, "lib/a", "x");
@@ -622,7 +622,7 @@ static void a_file_is_no_folder(void **state)
 
 static void an_entry_may_come_once(void **state)
 {
-    struct buffer archive = {0};
+    struct buffer archive = {};
     (void)state;
     tar_file(&archive, "a", "x");
     tar_file(&archive, "a", "y");
@@ -632,7 +632,7 @@ static void an_entry_may_come_once(void **state)
 
 static void unprintable_names_are_quoted_in_the_refusal(void **state)
 {
-    struct buffer archive = {0};
+    struct buffer archive = {};
     (void)state;
     tar_file(&archive, "a\n\x1b[2J", "x");
     tar_end(&archive);
@@ -669,7 +669,7 @@ static void cut_archives_are_corrupt(void **state)
 
 static void noise_is_corrupt(void **state)
 {
-    struct buffer archive = {0};
+    struct buffer archive = {};
     char noise[3000];
     (void)state;
     memset(noise, 'N', sizeof noise - 1);
@@ -681,7 +681,7 @@ static void noise_is_corrupt(void **state)
 
 static void too_many_entries_are_refused(void **state)
 {
-    struct buffer archive = {0};
+    struct buffer archive = {};
     (void)state;
     for (int i = 0; i <= PACKAGE_FILES_MAX; i++) {
         char name[16];
@@ -696,7 +696,7 @@ static void too_many_entries_are_refused(void **state)
 static void a_full_folder_is_not_replaced(void **state)
 {
     struct folder f;
-    struct buffer archive = {0};
+    struct buffer archive = {};
     struct errmsg msg = {""};
     (void)state;
     folder_open(&f);
@@ -714,7 +714,7 @@ static void a_full_folder_is_not_replaced(void **state)
 static void out_of_memory_while_unpacking_leaves_nothing(void **state)
 {
     struct folder f;
-    struct buffer archive = {0};
+    struct buffer archive = {};
     (void)state;
     folder_open(&f);
     tar_header(&archive, TAR_FOLDER, "lib/", NULL, 0);
@@ -749,7 +749,7 @@ static void a_failing_source_is_reported(void **state)
 {
     struct folder f;
     char path[PATH_BYTES];
-    struct buffer archive = {0};
+    struct buffer archive = {};
     struct errmsg msg = {""};
     (void)state;
     folder_open(&f);

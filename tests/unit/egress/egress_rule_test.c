@@ -14,7 +14,7 @@
 static void becomes(const char *text, const char *canonical)
 {
     struct egress_rule rule;
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     char out[EGRESS_RULE_BYTES];
     if (!status_is_ok(egress_rule_parse(text, &rule, &msg))) {
         fail_msg("%s: %s", text, msg.text);
@@ -26,7 +26,7 @@ static void becomes(const char *text, const char *canonical)
 static void is_refused(const char *text, const char *says)
 {
     struct egress_rule rule;
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     assert_int_equal(egress_rule_parse(text, &rule, &msg).code, STATUS_INVALID);
     if (strstr(msg.text, says) == NULL) {
         fail_msg("%s says \"%s\", which lacks \"%s\"", text, msg.text, says);
@@ -126,7 +126,7 @@ static void refusals_come_before_what_a_rule_opens(void **state)
 {
     (void)state;
     struct config_network n;
-    struct buffer out = {0};
+    struct buffer out = {};
     network_defaults(&n);
     const char *text = cell_text(&n, "0.0.0.0/0:443", &out);
     const char *refused = strstr(text, "ip daddr @refused4 goto refuse");
@@ -142,7 +142,7 @@ static void limits_and_the_resolver_are_the_configuration_s(void **state)
 {
     (void)state;
     struct config_network n;
-    struct buffer out = {0};
+    struct buffer out = {};
     network_defaults(&n);
     n.bandwidth = 12345678;
     n.connections = 77;
@@ -221,7 +221,7 @@ static void a_text_without_an_address_is_no_cell_s(void **state)
 {
     (void)state;
     struct egress_cell cell;
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     const char text[] = "add rule inet t c_skep64408002 ip daddr 10.0.0.0/8 tcp dport 443 goto n_x";
     assert_int_equal(egress_cell_read(bytes_of(text, strlen(text)), &cell, &msg).code,
                      STATUS_INVALID);

@@ -56,7 +56,7 @@ void fake_start(struct fake *f, const char *library)
 {
     const struct gpu_config config = {
         .library = library, .node = "n1", .read_ms = 20, .retry_ms = 20, .silent_ms = 150};
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     assert_int_equal(gpu_open(&f->gpu, &config, &msg).code, STATUS_OK);
 }
 

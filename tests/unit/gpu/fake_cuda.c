@@ -251,7 +251,7 @@ static int devices_get(void)
 /* Reads "GPU-0a1b-..." up to the next comma. */
 static const char *uuid_read(const char *text, struct uuid *out)
 {
-    *out = (struct uuid){{0}};
+    *out = (struct uuid){};
     text += strcspn(text, "-,");
     for (size_t digits = 0; *text != '\0' && *text != ','; text++) {
         if (*text != '-' && digits < 2 * sizeof out->bytes) {
@@ -435,7 +435,7 @@ static int end_open(int pid, int number, int flags)
 static bool has_named_thread(int pid)
 {
     char text[64];
-    glob_t names = {0};
+    glob_t names = {};
     bool has = false;
     (void)snprintf(text, sizeof text, "/proc/%d/task/*/comm", pid);
     (void)glob(text, 0, NULL, &names);

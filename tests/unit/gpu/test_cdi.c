@@ -237,7 +237,7 @@ static void without_files_a_gpu_has_the_usual_nodes(void **state)
 
 static struct buffer own_library(void)
 {
-    struct buffer b = {0};
+    struct buffer b = {};
     uint8_t bytes[4096];
     ssize_t n;
     int fd = open(FAKE_NVML, O_RDONLY | O_CLOEXEC);

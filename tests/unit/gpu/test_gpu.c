@@ -573,7 +573,7 @@ static void too_many_simulated_devices_are_refused(void **state)
     struct gpu_simulated simulated = {"H100", 1, GPUS_MAX};
     const struct gpu_config config = {.node = "n", .simulated = &simulated, .simulated_count = 1};
     struct gpu *g;
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     assert_int_equal(gpu_open(&g, &config, &msg).code, STATUS_OK);
     gpu_close(g);
     simulated.count++;
@@ -669,7 +669,7 @@ static void a_reading_can_be_asked_for(void **state)
     struct fake f;
     fake_open(&f);
     const struct gpu_config config = {.library = FAKE_NVML, .node = "n1", .read_ms = 3600 * 1000};
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     fake_say(&f, "count=1\n0.uuid=GPU-1\n0.name=T4\n0.procs=1\n");
     assert_int_equal(gpu_open(&f.gpu, &config, &msg).code, STATUS_OK);
     fake_wait(&f, one_device);

@@ -19,7 +19,7 @@ struct world {
 static int open_world(void **state)
 {
     static struct world w;
-    w = (struct world){0};
+    w = (struct world){};
     *state = &w;
     return status_is_ok(metrics_open(&w.registry, 0)) &&
                    status_is_ok(gpu_metrics_open(&w.gpus, w.registry))

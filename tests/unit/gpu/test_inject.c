@@ -51,7 +51,7 @@ static void expect(const char *error)
 /* Writes a file with the wanted GPU and these common edits. @ stands for the test's directory. */
 static void common_put(const char *common)
 {
-    struct buffer b = {0};
+    struct buffer b = {};
     assert_true(status_is_ok(
         buffer_printf(&b, HEAD "devices:\n" DEVICE("GPU-a", "nvidia1") "containerEdits:\n")));
     for (const char *at = common; *at != '\0'; at++) {

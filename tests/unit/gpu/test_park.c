@@ -521,7 +521,7 @@ static void the_drivers_errors_are_told(void **state)
 static void a_driver_that_lacks_the_calls_is_named(void **state)
 {
     struct cuda c;
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     (void)state;
     assert_int_equal(cuda_open(&c, FAKE_CUDA_OLD, &msg).code, STATUS_UNSUPPORTED);
     assert_string_equal(msg.text, FAKE_CUDA_OLD " has no cuCheckpointProcessLock");
@@ -536,7 +536,7 @@ static void names_of_gpus_are_read(void **state)
                                         "GPU-0000000g-0000-0000-0000-000000000000",
                                         "GPU-00000000-0000-0000-0000-0000000000000"};
     struct cuda_uuid uuid;
-    struct errmsg msg = {{0}};
+    struct errmsg msg = {};
     (void)state;
     assert_int_equal(cuda_uuid_parse("GPU-0123abcd-0000-0000-0000-0000000000Ff", &uuid, &msg).code,
                      STATUS_OK);

@@ -35,7 +35,7 @@ static void text_expect(struct buffer *b, const char *wanted)
 static void request_expect(struct http_request r, struct function_header_rules rules,
                            const char *wanted)
 {
-    struct buffer out = {0};
+    struct buffer out = {};
     assert_true(status_is_ok(function_request_write(&r, &rules, &out)));
     text_expect(&out, wanted);
 }
@@ -57,7 +57,7 @@ static void the_clients_framing_is_replaced(void **state)
     struct http_request r = request_of(headers, COUNT(headers));
     (void)state;
     r.body = bytes_of("abc", 3);
-    request_expect(r, (struct function_header_rules){0},
+    request_expect(r, (struct function_header_rules){},
                    GET "text: kept\r\n" OURS "content-length: 3\r\n\r\nabc");
 }
 
@@ -68,7 +68,7 @@ static void forwarded_headers_are_kept_only_from_a_proxy(void **state)
                                           {"forwarded", "for=a"},   {"x-real-ip", "a"}};
     struct http_request r = request_of(headers, COUNT(headers));
     (void)state;
-    request_expect(r, (struct function_header_rules){0}, GET OURS "\r\n");
+    request_expect(r, (struct function_header_rules){}, GET OURS "\r\n");
     r.address = "[2001:db8::1]:5000";
     request_expect(r, (struct function_header_rules){.behind_proxy = true},
                    GET "x-forwarded-proto: http\r\nforwarded: for=a\r\nx-real-ip: a\r\n"
@@ -114,7 +114,7 @@ static void a_token_passes_in_no_header(void **state)
         {"x-empty", ""}};
     const struct http_request r = request_of(headers, COUNT(headers));
     (void)state;
-    request_expect(r, (struct function_header_rules){0},
+    request_expect(r, (struct function_header_rules){},
                    GET "x-api-key: own\r\nauthorization: Bearer own\r\ncookie: b=2\r\n"
                        "sec-websocket-protocol: chat, v2\r\nx-metric: skep_agent_" DIGITS
                        "\r\nx-empty: \r\n" OURS "\r\n");
@@ -126,10 +126,10 @@ static void only_a_websocket_handshake_upgrades(void **state)
                                           {"upgrade", "WebSocket"}};
     struct http_request r = request_of(headers, COUNT(headers));
     (void)state;
-    request_expect(r, (struct function_header_rules){0},
+    request_expect(r, (struct function_header_rules){},
                    GET OURS "connection: upgrade\r\nupgrade: websocket\r\n\r\n");
     r.old = true;
-    request_expect(r, (struct function_header_rules){0}, GET OURS "\r\n");
+    request_expect(r, (struct function_header_rules){}, GET OURS "\r\n");
 }
 
 static void response_expect(const char *text, struct function_header_rules rules,
@@ -137,7 +137,7 @@ static void response_expect(const char *text, struct function_header_rules rules
 {
     struct http_response p;
     struct http_header headers[HTTP_RESPONSE_HEADERS_MAX];
-    struct buffer scratch = {0}, out = {0};
+    struct buffer scratch = {}, out = {};
     struct errmsg msg;
     size_t count = 0;
     http_response_init(&p, false);
@@ -158,9 +158,9 @@ static void the_functions_framing_is_dropped(void **state)
     response_expect("HTTP/1.1 200 OK\r\nConnection: close, X-Hop\r\nX-Hop: 1\r\nDate: x\r\n"
                     "Keep-Alive: 5\r\nUpgrade: h2\r\nSkep-Node: n\r\nContent-Length: 0\r\n"
                     "ETag: e\r\n\r\n",
-                    (struct function_header_rules){0}, "etag: e|");
+                    (struct function_header_rules){}, "etag: e|");
     response_expect("HTTP/1.1 101 X\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n",
-                    (struct function_header_rules){0}, "upgrade: websocket|");
+                    (struct function_header_rules){}, "upgrade: websocket|");
 }
 
 static void a_redirect_keeps_the_link_only_on_its_host(void **state)
@@ -182,13 +182,13 @@ static void the_date_of_an_images_files_validates_nothing(void **state)
     const struct http_header headers[] = {{"if-none-match", "e"},
                                           {"if-modified-since", IMAGE_DATE}};
     (void)state;
-    request_expect(request_of(headers, 2), (struct function_header_rules){0}, GET OURS "\r\n");
-    request_expect(request_of(headers, 1), (struct function_header_rules){0},
+    request_expect(request_of(headers, 2), (struct function_header_rules){}, GET OURS "\r\n");
+    request_expect(request_of(headers, 1), (struct function_header_rules){},
                    GET "if-none-match: e\r\n" OURS "\r\n");
     response_expect("HTTP/1.1 200 OK\r\nETag: e\r\nLast-Modified: " IMAGE_DATE "\r\nA: 1\r\n\r\n",
-                    (struct function_header_rules){0}, "a: 1|");
+                    (struct function_header_rules){}, "a: 1|");
     response_expect("HTTP/1.1 200 OK\r\nETag: e\r\nLast-Modified: later\r\n\r\n",
-                    (struct function_header_rules){0}, "etag: e|last-modified: later|");
+                    (struct function_header_rules){}, "etag: e|last-modified: later|");
 }
 
 static void a_cookie_stays_on_the_functions_host(void **state)
@@ -204,7 +204,7 @@ static void a_cookie_stays_on_the_functions_host(void **state)
 
 static void a_long_connection_header_is_not_searched(void **state)
 {
-    char list[4096] = {0};
+    char list[4096] = {};
     for (size_t i = 0; i < sizeof list - 1; i++) {
         list[i] = i % 2 == 0 ? 'a' : ',';
     }
@@ -212,7 +212,7 @@ static void a_long_connection_header_is_not_searched(void **state)
                                           {"connection", "c"}, {"a", "1"},
                                           {"b", "2"},          {"c", "3"}};
     (void)state;
-    request_expect(request_of(headers, COUNT(headers)), (struct function_header_rules){0},
+    request_expect(request_of(headers, COUNT(headers)), (struct function_header_rules){},
                    GET "a: 1\r\n" OURS "\r\n");
 }
 

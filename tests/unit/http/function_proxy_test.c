@@ -87,7 +87,7 @@ static void on_wake(struct http_session *s)
 static void ask(const char *text)
 {
     const struct http_config config = {.on_request = on_request, .data = &front};
-    flow = (struct item_flow){0};
+    flow = (struct item_flow){};
     front = (struct front){.loop = &loop};
     assert_int_equal(uv_loop_init(&loop), 0);
     assert_true(status_is_ok(http_server_new(&loop, &config, &front.http)));

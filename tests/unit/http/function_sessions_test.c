@@ -32,7 +32,7 @@ static void a_cookie_comes_back_for_its_function_only(void **state)
     assert_int_equal(id_compare(affinity_of("a:1", "cookie", cookie, false).instance, instance), 0);
     *strchr(cookie + 8, '=') = '_';
     assert_true(id_is_zero(affinity_of("a:1", "cookie", cookie, false).instance));
-    function_affinity_cookie(&(struct http_request){0}, "g", instance, cookie);
+    function_affinity_cookie(&(struct http_request){}, "g", instance, cookie);
     assert_true(id_is_zero(affinity_of("a:1", "cookie", cookie, false).instance));
 }
 
@@ -40,9 +40,9 @@ static void the_cookies_of_releases_come_back_as_their_tokens(void **state)
 {
     char cookie[AFFINITY_COOKIE_BYTES], both[2 * AFFINITY_COOKIE_BYTES];
     uint64_t tokens[AFFINITY_RELEASES_MAX];
-    struct call call = {0};
+    struct call call = {};
     (void)state;
-    function_affinity_release_cookie(&(struct http_request){0}, UINT64_C(0x0123456789abcdef),
+    function_affinity_release_cookie(&(struct http_request){}, UINT64_C(0x0123456789abcdef),
                                      cookie);
     (void)snprintf(both, sizeof both, "skep-release-0123=4; %s; skep-release-01234567", cookie);
     const struct http_header headers[] = {{"cookie", both}, {"sec-fetch-dest", "script"}};
@@ -70,7 +70,7 @@ static void a_session_follows_the_address_of_the_client(void **state)
 static void the_close_frame_comes_only_between_frames(void **state)
 {
     static const uint8_t long_frame[4 + 300] = {0x82, 126, 300 >> 8, 300 & 0xff};
-    struct websocket_frames f = {0};
+    struct websocket_frames f = {};
     (void)state;
     assert_memory_equal(websocket_frames_restart(&f).data, "\x88\x02\x03\xf4", 4);
     for (size_t at = 0; at < sizeof long_frame; at++) {

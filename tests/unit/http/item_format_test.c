@@ -95,7 +95,7 @@ static void a_gap_is_an_error_also_before_the_reply(void **state)
     const struct message items = {.type = MESSAGE_ITEMS,
                                   .items = {.items = &item, .items_count = 1}};
     struct message reply = {.type = MESSAGE_CALL_REPLY, .call_reply = {.offset = item_cost(1)}};
-    struct call_stream s = {0};
+    struct call_stream s = {};
     (void)state;
     assert_int_equal(call_stream_take(&s, &reply).code, STATUS_UNKNOWN);
     assert_int_equal(call_stream_take(&s, &items).code, STATUS_OK);

@@ -90,12 +90,12 @@ static void a_query_reads_numbers_as_json_does(void **state)
                                       "delay_ms%00=1"};
     (void)state;
     for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {
-        struct params p = {0};
+        struct params p = {};
         assert_int_equal(params_read(&p, ~(param_set)0, good[i], &arena, &msg).code, STATUS_OK);
         assert_int_equal(params_number(&p, PARAM_DELAY_MS, 0), 1500);
     }
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
-        struct params p = {0};
+        struct params p = {};
         assert_int_equal(params_read(&p, ~(param_set)0, bad[i], &arena, &msg).code, STATUS_INVALID);
     }
 }

@@ -116,7 +116,7 @@ static void a_wrong_field_is_named(void **state)
 
 static void an_answer_is_written_without_its_status(void **state)
 {
-    struct json_out o = {0};
+    struct json_out o = {};
     struct pair field = {.key = "a", .value = "\"", .value_kind = 1};
     struct record row = {.fields = &field, .fields_count = 1};
     static const char expected[] = "{\"message\":\"\",\"rows\":[{\"fields\":[{\"key\":\"a\","
@@ -181,7 +181,7 @@ static void an_action_takes_only_its_own_arguments(void **state)
 
 static void a_frame_is_taken_only_whole(void **state)
 {
-    struct buffer b = {0};
+    struct buffer b = {};
     struct bytes payload;
     (void)state;
     assert_true(

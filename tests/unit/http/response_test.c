@@ -13,7 +13,7 @@
 static void describe(struct bytes in, bool head_request, size_t cut, struct buffer *out)
 {
     struct http_response p;
-    struct buffer body = {0};
+    struct buffer body = {};
     struct errmsg msg;
     struct status s = status_ok();
     http_response_init(&p, head_request);
@@ -39,7 +39,7 @@ static void expect(const char *text, bool head_request, const char *wanted)
 {
     const size_t cuts[] = {strlen(text), 1};
     for (size_t i = 0; i < 2; i++) {
-        struct buffer out = {0};
+        struct buffer out = {};
         describe(bytes_of(text, strlen(text)), head_request, cuts[i], &out);
         if (strstr((const char *)out.data, wanted) == NULL) {
             fail_msg("%.200s\ngives %.200s\nnot %s", text, out.data, wanted);
@@ -93,7 +93,7 @@ static void an_incomplete_or_ambiguous_response_is_refused(void **state)
 
 static void head_expect(size_t headers, size_t bytes, const char *wanted)
 {
-    struct buffer b = {0};
+    struct buffer b = {};
     struct status s = buffer_printf(&b, OK);
     for (size_t i = 1; i < headers; i++) {
         s = buffer_printf(&b, "A: b\r\n");

@@ -211,7 +211,7 @@ static void on_head_of_holder(void *data, struct http_request *r)
 /* Begins an upload of unknown length with so many bytes. False: it is refused. */
 static bool upload_begin(struct http_session *s, char holder, int bytes)
 {
-    struct buffer text = {0};
+    struct buffer text = {};
     assert_true(status_is_ok(http_session_open(s, &shared, &http_h1, "test", false)));
     assert_true(status_is_ok(buffer_printf(
         &text, "POST /%c HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n%x\r\n%*s",
@@ -299,7 +299,7 @@ static void an_event_is_appended_whole_or_not_at_all(void **state)
 {
     static const uint8_t data[200];
     (void)state;
-    struct buffer b = {0};
+    struct buffer b = {};
     assert_true(status_is_ok(http_event_format(&b, "7\nforged", "name\r", bytes_of(NULL, 0))));
     const char expected[] = "id: 7\nevent: name\ndata: \n\n";
     mem_fault(0, 1);

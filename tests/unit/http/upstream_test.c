@@ -99,7 +99,7 @@ struct status link_send(struct link *l, const struct bytes *parts, size_t count)
         return status_of(STATUS_LIMIT);
     }
     l->queued += parts->size;
-    struct arena arena = {0};
+    struct arena arena = {};
     struct message m;
     assert_true(status_is_ok(message_decode(*parts, &arena, &m, NULL)));
     if (m.type == MESSAGE_ITEMS) {
@@ -192,7 +192,7 @@ static struct upstream *connected(uv_loop_t *loop)
     static char address[] = "127.0.0.1:1";
     struct upstream *u;
     struct errmsg msg;
-    struct buffer encoded = {0};
+    struct buffer encoded = {};
     const struct message hello = {
         .type = MESSAGE_HELLO,
         .hello = {.version_min = version_own.min, .version_max = version_own.max}};
@@ -214,7 +214,7 @@ static void call(struct upstream *u, struct upstream_request *r, struct bytes pa
 static void a_backlog_of_requests_breaks_no_stream(void **state)
 {
     static const uint8_t data[ITEM_DATA_MAX];
-    struct upstream_request stream = {0}, uploads[UPLOADS] = {0};
+    struct upstream_request stream = {}, uploads[UPLOADS] = {};
     uv_loop_t loop;
     (void)state;
     assert_int_equal(uv_loop_init(&loop), 0);
@@ -256,7 +256,7 @@ static void input_send(struct upstream_request *tunnels, unsigned n, unsigned co
 static void input_waits_for_a_slow_link_and_namespaces_take_turns(void **state)
 {
     enum { FLOOD = LINK_SEND_QUEUE_BYTES_MAX / ITEM_DATA_MAX + 1 };
-    struct upstream_request tunnels[2] = {0}, upload = {0};
+    struct upstream_request tunnels[2] = {}, upload = {};
     uv_loop_t loop;
     struct errmsg msg;
     (void)state;

@@ -58,7 +58,7 @@ static void an_unknown_name_is_reported_with_its_file(void **state)
     assert_int_equal(accounts_resolve("broken", text(passwd), text(group), &a, &msg).code,
                      STATUS_NOT_FOUND);
     assert_string_equal(msg.text, "USER names \"broken\", which is not in the image's /etc/passwd");
-    assert_int_equal(accounts_resolve("1:app", text(passwd), (struct bytes){0}, &a, &msg).code,
+    assert_int_equal(accounts_resolve("1:app", text(passwd), (struct bytes){}, &a, &msg).code,
                      STATUS_NOT_FOUND);
     assert_non_null(strstr(msg.text, "/etc/group"));
 }
@@ -66,7 +66,7 @@ static void an_unknown_name_is_reported_with_its_file(void **state)
 static void groups_are_limited(void **state)
 {
     (void)state;
-    struct buffer groups = {0};
+    struct buffer groups = {};
     struct account a;
     for (int count = 1; count <= IMAGE_RUN_LIST_MAX + 1; count++) {
         assert_true(status_is_ok(buffer_printf(&groups, "g:x:%d:app\n", count)));

@@ -33,12 +33,12 @@ static enum status_code drain_run(off_t packed_bytes)
 
     /* A sparse file makes any disk too small. */
     struct statvfs disk;
-    struct owners owners = {0};
+    struct owners owners = {};
     folder_put(&folder, "tree");
     text_put(&folder, "tree/large", "");
     assert_int_equal(statvfs(folder_path(&folder, "tree/large", path), &disk), 0);
     assert_int_equal(truncate(path, (off_t)(disk.f_blocks * disk.f_frsize)), 0);
-    assert_int_equal(owners_put(&owners, AT_FDCWD, path, (struct file_owner){0}, &msg).code,
+    assert_int_equal(owners_put(&owners, AT_FDCWD, path, (struct file_owner){}, &msg).code,
                      STATUS_OK);
     struct tree_drain *drain = tree_drain_start(folder_path(&folder, "tree", tree), &owners);
     assert_non_null(drain);

@@ -52,7 +52,7 @@ static enum status_code read_again(const struct image_map *m, struct image_map *
     static const struct digest any;
     const struct image_lists lists = {m->bytes, m->by_content ? m->count : 0,
                                       bytes_of(&any, sizeof any)};
-    struct buffer list = {0};
+    struct buffer list = {};
     assert_int_equal(image_map_list(m, 0, &list).code, STATUS_OK);
     assert_int_equal(image_map_open(out, &lists).code, STATUS_OK);
     assert_int_equal(image_map_take_list(out, 0, bytes_of(list.data, list.size - 1)).code,

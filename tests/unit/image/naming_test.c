@@ -115,7 +115,7 @@ static enum status_code reopen(struct fixture *f)
 static void fetch(struct fixture *f)
 {
     char path[IMAGE_FILE_PATH_BYTES];
-    struct buffer data = {0};
+    struct buffer data = {};
     image_file_path(f->node, &f->layer.digest, "erofs", path);
     AUTO_CLOSE int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     for (uint32_t i = 0; i < f->layer.content.count; i++) {
@@ -155,7 +155,7 @@ static int unpack(struct fixture *f)
 
 static void file_expect(int root, const char *path, const void *data, size_t size, mode_t mode)
 {
-    struct buffer content = {0};
+    struct buffer content = {};
     struct stat st;
     AUTO_CLOSE int fd = openat(root, path, O_RDONLY | O_CLOEXEC);
     assert_int_equal(fstat(fd, &st), 0);
@@ -241,7 +241,7 @@ static void a_users_file_is_read_in_place(void **state)
 static void a_file_that_changes_is_named(void **state)
 {
     struct fixture *f = *state;
-    struct buffer data = {0};
+    struct buffer data = {};
     struct image_built other;
     const struct timespec times[2] = {{.tv_sec = 1}, {.tv_sec = 1}};
     borrowed_prepare(f);
@@ -282,7 +282,7 @@ static enum status_code check(struct fixture *f)
 
 static enum image_check_pass first_pass(struct fixture *f)
 {
-    struct image_check c = {0};
+    struct image_check c = {};
     assert_int_equal(image_check_step(&c, f->node, &f->layer.digest, f->layer.bytes, NULL).code,
                      STATUS_OK);
     const enum image_check_pass pass = c.pass;

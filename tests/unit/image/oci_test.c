@@ -39,7 +39,7 @@ static void says(const struct errmsg *msg, const char *wanted)
 /* What an index of those entries leaves for us; the first bytes of each digest tell them apart. */
 static struct oci_index index_of(struct arena *a, const char *entries)
 {
-    struct buffer json = {0};
+    struct buffer json = {};
     struct oci_index index;
     struct errmsg msg;
     assert_int_equal(buffer_printf(&json, "{\"manifests\": [%s]}", entries).code, STATUS_OK);
@@ -54,7 +54,7 @@ static struct oci_index index_of(struct arena *a, const char *entries)
 static void the_image_for_this_platform_is_taken(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     struct oci_index i =
         index_of(&a, ENTRY("1", "manifest.v1+json", PLATFORM("arm64", "v8")) "," ENTRY(
                          "2", "index.v1+json",
@@ -68,7 +68,7 @@ static void the_image_for_this_platform_is_taken(void **state)
 static void entries_without_a_platform_are_all_taken(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     struct oci_index i = index_of(
         &a, ENTRY("1", "manifest.v1+json", "") "," ENTRY("2", "manifest.v1+json", TAG("b")));
     assert_int_equal(i.count, 2);
@@ -81,7 +81,7 @@ static void entries_without_a_platform_are_all_taken(void **state)
 static void two_tags_of_an_image_are_one(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     struct oci_index i = index_of(&a, ENTRY("1", "manifest.v1+json", TAG("1")) "," ENTRY(
                                           "1", "manifest.v1+json", TAG("latest")));
     assert_int_equal(i.count, 1);
@@ -91,7 +91,7 @@ static void two_tags_of_an_image_are_one(void **state)
 static void the_variant_for_most_processors_is_taken(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     struct oci_index i = index_of(
         &a, ENTRY("3", "manifest.v1+json", PLATFORM("amd64", "v3")) "," ENTRY(
                 "1", "manifest.v1+json", PLATFORM("amd64", "")) "," ENTRY("2", "manifest.v1+json",
@@ -104,7 +104,7 @@ static void the_variant_for_most_processors_is_taken(void **state)
 static void an_index_of_others_or_of_nothing_is_refused(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     struct oci_index i;
     struct errmsg msg;
     const char *arm =
@@ -127,7 +127,7 @@ static void what_is_malformed_is_named(void **state)
     (void)state;
     struct oci_index t;
     struct oci_manifest m;
-    struct arena a = {0};
+    struct arena a = {};
     struct errmsg msg;
     static const char *const indexes[] = {
         "",
@@ -162,8 +162,8 @@ static void what_is_malformed_is_named(void **state)
 static void layers_keep_their_order_and_have_a_limit(void **state)
 {
     (void)state;
-    struct arena a = {0};
-    struct buffer json = {0};
+    struct arena a = {};
+    struct buffer json = {};
     struct oci_manifest m;
     struct errmsg msg;
     for (unsigned count = OCI_LAYERS_MAX; count <= OCI_LAYERS_MAX + 1; count++) {
@@ -194,7 +194,7 @@ static void layers_keep_their_order_and_have_a_limit(void **state)
 static void a_configuration_is_read(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     struct oci_config c;
     const char *json = "{\"architecture\": \"amd64\", \"os\": \"linux\", \"config\": {\"Env\": "
                        "[\"A=1\"], \"WorkingDir\": \"/w\", \"Entrypoint\": [\"e\"], \"Cmd\": "
@@ -213,7 +213,7 @@ static void a_configuration_is_read(void **state)
 static void another_architecture_is_refused(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     struct oci_config c;
     struct errmsg msg;
     const char *json = "{\"architecture\": \"arm64\", \"rootfs\": {\"diff_ids\": []}}";
@@ -226,7 +226,7 @@ static void another_architecture_is_refused(void **state)
 static void a_docker_manifest_names_one_image(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     struct docker_manifest m;
     struct errmsg msg;
     const char *one = "[{\"Config\": \"c.json\", \"Layers\": [\"a/layer.tar\", \"b\"]}]";
@@ -246,9 +246,9 @@ static void a_docker_manifest_names_one_image(void **state)
 static void too_much_json_is_refused(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     struct oci_index t;
-    struct buffer json = {0};
+    struct buffer json = {};
     assert_int_equal(buffer_reserve(&json, OCI_JSON_BYTES_MAX + 1).code, STATUS_OK);
     memset(json.data, ' ', OCI_JSON_BYTES_MAX + 1);
     struct errmsg msg;
@@ -287,7 +287,7 @@ static void ports_and_signals_are_read(void **state)
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         char json[256];
-        struct arena a = {0};
+        struct arena a = {};
         struct oci_config c;
         (void)snprintf(json, sizeof json, "{\"architecture\": \"amd64\", \"config\": {\"%s\": %s}}",
                        cases[i].key, cases[i].value);
@@ -303,7 +303,7 @@ static void ports_and_signals_are_read(void **state)
 static void arm64_takes_its_lowest_variant(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     struct oci_index index;
     struct oci_config config;
     struct errmsg msg;

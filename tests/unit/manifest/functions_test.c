@@ -27,7 +27,7 @@ static struct status parse(const char *text, struct manifest_functions *m, struc
 
 static struct manifest_functions parsed(const char *text)
 {
-    struct manifest_functions m = {0};
+    struct manifest_functions m = {};
     struct errmsg msg = {""};
     if (!status_is_ok(parse(text, &m, &msg))) {
         fail_msg("%s", msg.text);
@@ -73,7 +73,7 @@ static void another_runtime_inherits_no_key_of_the_first(void **state)
 static void the_number_of_functions_is_bounded(void **state)
 {
     (void)state;
-    struct buffer text = {0};
+    struct buffer text = {};
     struct manifest_functions m;
     struct errmsg msg = {""};
     assert_true(status_is_ok(buffer_printf(&text, "command: [x]\nfunctions:\n")));

@@ -379,7 +379,7 @@ static void isolation_shows_in_the_encoding_only_where_it_is_gvisor(void **state
 {
     (void)state;
     struct function_spec m = parsed("name: f\nruntime: c\nhandler: f\n");
-    struct buffer text = {0};
+    struct buffer text = {};
     assert_true(status_is_ok(function_spec_encode(&m, &text)));
     assert_null(memmem(text.data, text.size, "cell", 4));
     m.isolation = "gvisor";
@@ -397,7 +397,7 @@ static void a_snapshot_is_none_or_memory(void **state)
     arena_close(&arena);
     m = parsed("name: f\nruntime: c\nhandler: f\nsnapshot: memory\n");
     assert_string_equal(m.snapshot, "memory");
-    struct buffer text = {0};
+    struct buffer text = {};
     assert_true(status_is_ok(function_spec_encode(&m, &text)));
     assert_non_null(memmem(text.data, text.size, "memory", 6));
     buffer_close(&text);
@@ -711,7 +711,7 @@ static void encoding_of(const char *text, struct buffer *out)
 
 static bool encodings_equal(const char *a, const char *b)
 {
-    struct buffer x = {0}, y = {0};
+    struct buffer x = {}, y = {};
     encoding_of(a, &x);
     encoding_of(b, &y);
     bool equal = x.size == y.size && memcmp(x.data, y.data, x.size) == 0;
@@ -759,8 +759,8 @@ static void placement_shows_in_the_encoding_where_it_asks_for_something(void **s
 static void the_encoding_ignores_order_and_spelling(void **state)
 {
     (void)state;
-    struct buffer a = {0};
-    struct buffer b = {0};
+    struct buffer a = {};
+    struct buffer b = {};
     encoding_of("name: f\nruntime: c\nhandler: f\nresources: {cpu: 1500m, memory: 1Gi}\nenv: {A: "
                 "x, B: y}\n",
                 &a);
@@ -792,7 +792,7 @@ static void different_manifests_have_different_encodings(void **state)
         "name: f\nruntime: c\nhandler: f\nschedules: [{name: a, cron: '@daily', payload: x}]\n",
     };
     enum { COUNT = sizeof texts / sizeof texts[0] };
-    struct buffer out[COUNT] = {{0}};
+    struct buffer out[COUNT] = {};
     (void)state;
     for (size_t i = 0; i < COUNT; i++) {
         encoding_of(texts[i], &out[i]);

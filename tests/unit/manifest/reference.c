@@ -104,7 +104,7 @@ static void rows_print(const struct manifest_key *keys, const char *list)
 
 int main(void)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct function_spec spec;
     struct errmsg msg = {""};
     struct status s =

@@ -7,7 +7,7 @@
 
 static void steps_are(const char *manifest, const char *expected, bool hold)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct function_spec spec;
     struct release_step steps[RELEASE_STEPS_MAX];
     char text[RELEASE_STEPS_TEXT_BYTES];

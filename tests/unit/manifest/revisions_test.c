@@ -27,7 +27,7 @@
 static void pins_make(struct world *w, const char *path, struct buffer *out)
 {
     static const struct digest chunk = {{1}};
-    struct arena arena = {0};
+    struct arena arena = {};
     struct manifest_functions all;
     struct errmsg msg = {""};
     if (!status_is_ok(manifest_load(path, &arena, &all, &msg))) {
@@ -68,7 +68,7 @@ static void pinned_manifests_keep_their_revisions_and_fields(void **state)
     assert_int_equal(glob(PINNED_DIRECTORY "/*.yaml", 0, NULL, &files), 0);
     size_t revisions = 0, fields = 0;
     for (size_t i = 0; i < files.gl_pathc; i++) {
-        struct buffer actual = {0};
+        struct buffer actual = {};
         char line[512];
         pins_make(*state, files.gl_pathv[i], &actual);
         AUTO_FILE FILE *f = fopen(files.gl_pathv[i], "re");

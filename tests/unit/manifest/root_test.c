@@ -43,7 +43,7 @@ static void defaults_apply_only_to_new_revisions(void **state)
         {SANDBOX, false, false, false},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct arena a = {0};
+        struct arena a = {};
         struct manifest_functions m;
         assert_true(status_is_ok(parse(rows[i].keys, &a, &m, NULL)));
         struct function_spec *s = m.specs;
@@ -63,7 +63,7 @@ static void defaults_apply_only_to_new_revisions(void **state)
 static void a_writable_root_needs_an_image(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     struct manifest_functions m;
     struct errmsg msg = {.text = ""};
     assert_int_equal(parse("command: [cat], root: writable", &a, &m, &msg).code, STATUS_INVALID);

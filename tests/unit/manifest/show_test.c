@@ -112,7 +112,7 @@ static unsigned confirmed(const char *stored, const char *guess, const char *sec
 {
     const struct function_spec specs[] = {spec_of(guess), spec_of(second_guess), spec_of(stored)};
     struct manifest_setting *s;
-    struct buffer digests = {0};
+    struct buffer digests = {};
     for (size_t i = 0; i < 2; i++) {
         digests.size -= i; /* the NUL */
         assert_true(status_is_ok(manifest_settings(&specs[i], &arena, &s)));
@@ -144,7 +144,7 @@ static void out_of_memory_is_reported(void **state)
     (void)state;
     const struct function_spec spec = spec_of("env: {A: x}\nsecrets: [a]");
     for (unsigned delay = 0, delivered = 1; delivered > 0; delay++) {
-        struct arena a = {0};
+        struct arena a = {};
         struct manifest_setting *settings;
         mem_fault(delay, 1);
         struct status s = manifest_settings(&spec, &a, &settings);

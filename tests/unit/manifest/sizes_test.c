@@ -21,7 +21,7 @@
 static struct function_spec deployed(const char *keys)
 {
     char text[256];
-    struct arena a = {0};
+    struct arena a = {};
     struct manifest_functions m;
     (void)snprintf(text, sizeof text, "name: f\ncommand: [cat]\n%s\n", keys);
     assert_true(status_is_ok(manifest_parse_all("f", bytes_of(text, strlen(text)), &a, &m, NULL)));
@@ -178,7 +178,7 @@ static void shares_and_mig_instances_are_parts_of_a_card(void **state)
     assert_true(gpu_part_of_node(&node, &(struct text){"a"}, 1, 250) == 0.125);
     assert_true(gpu_part_of_node(&node, &(struct text){"b1"}, 1, 0) == 0.375);
     assert_true(gpu_part_of_node(&node, &(struct text){"gone"}, 1, 0) == 0);
-    assert_true(gpu_part_of_node(&(struct gpu_inventory){0}, NULL, 0, 0) == 0);
+    assert_true(gpu_part_of_node(&(struct gpu_inventory){}, NULL, 0, 0) == 0);
 }
 
 int main(void)

@@ -172,7 +172,7 @@ static enum status_code put(struct fixture *f, const char *text)
 static enum status_code get(struct fixture *f, const char *text)
 {
     struct digest d = digest_of_text(text);
-    struct buffer out = {0};
+    struct buffer out = {};
     struct errmsg msg = {""};
     struct status status = payload_store_get(f->store, &d, &out, &msg);
     if (status_is_ok(status)) {

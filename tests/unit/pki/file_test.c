@@ -291,7 +291,7 @@ static void an_identity_holds_until_the_next_one_is_whole(void **state)
     p.cert_pem = long_text;
     p.key_pem = second.key;
     assert_int_equal(pki_identity_write(&p, file, cas[1].cert, &msg).code, STATUS_LIMIT);
-    struct pair on_disk = {0};
+    struct pair on_disk = {};
     assert_ok(pki_read(file, false, &on_disk.cert, &msg), &msg);
     assert_pair_reads(&paths, &on_disk, &first);
     pair_free(&on_disk);

@@ -33,7 +33,7 @@ void assert_fails(struct status s, enum status_code code, const struct errmsg *m
 
 struct pair pair_ca(void)
 {
-    struct pair p = {0};
+    struct pair p = {};
     struct errmsg msg = {""};
     const struct name cluster = {"hive"};
     assert_ok(pki_ca_create(&cluster, NOW_S, 100 * DAY_S, &p.cert, &p.key, &msg), &msg);
@@ -50,7 +50,7 @@ struct identity identity_of(enum role role, const char *name)
 struct pair pair_sign(const struct pair *ca, enum role role, const char *name, int64_t now_s,
                       int64_t valid_s)
 {
-    struct pair p = {0};
+    struct pair p = {};
     struct errmsg msg = {""};
     char *request = NULL;
     const struct identity id = identity_of(role, name);
@@ -64,5 +64,5 @@ void pair_free(struct pair *p)
 {
     mem_free(p->cert);
     pki_key_free(p->key);
-    *p = (struct pair){0};
+    *p = (struct pair){};
 }

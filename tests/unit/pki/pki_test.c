@@ -301,7 +301,7 @@ static void times_out_of_range_are_refused(void **state)
     };
     const struct name cluster = {"hive"};
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
-        struct pair p = {0};
+        struct pair p = {};
         struct errmsg msg = {""};
         assert_fails(pki_ca_create(&cluster, wrong[i][0], wrong[i][1], &p.cert, &p.key, &msg),
                      STATUS_INVALID, &msg, "outside what a certificate can say");
@@ -666,7 +666,7 @@ static void out_of_memory_gives_out_nothing(void **state)
     (void)state;
     const struct name cluster = {"hive"};
     for (unsigned i = 0; i < 2; i++) {
-        struct pair p = {0};
+        struct pair p = {};
         struct errmsg msg = {""};
         mem_fault(i, 1);
         struct status s = pki_ca_create(&cluster, NOW_S, DAY_S, &p.cert, &p.key, &msg);

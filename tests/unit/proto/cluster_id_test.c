@@ -43,7 +43,7 @@ static void the_line_keeps_its_form(void **state)
     static const char golden[] = "7 1200 c-00000000000000000000000001 5 9\n";
     const struct cluster_id c = ID(1, BOOTSTRAPPED, 9);
     struct cluster_id back;
-    uint64_t numbers[2] = {0};
+    uint64_t numbers[2] = {};
     char line[CLUSTER_ID_LINE_BYTES];
     cluster_id_line_write(&c, (const uint64_t[]){7, 1200}, 2, line);
     assert_string_equal(line, golden);

@@ -42,7 +42,7 @@ static struct bytes whole(const struct buffer *b)
 
 static void expect_message(struct bytes in, enum status_code code, const char *text)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct errmsg msg = {.text = ""};
     struct message out, before;
     memset(&out, 0x5a, sizeof out);
@@ -60,7 +60,7 @@ static void expect_message(struct bytes in, enum status_code code, const char *t
 static void expect_body(unsigned body, struct buffer *content, enum status_code code,
                         const char *text)
 {
-    struct buffer in = {0};
+    struct buffer in = {};
     wire_envelope(&in, VERSION, body, content);
     expect_message(whole(&in), code, text);
     buffer_close(&in);
@@ -69,7 +69,7 @@ static void expect_body(unsigned body, struct buffer *content, enum status_code 
 
 static void expect_command(struct bytes in, enum status_code code, const char *text)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct errmsg msg = {.text = ""};
     struct command out, before;
     memset(&out, 0x5a, sizeof out);
@@ -82,7 +82,7 @@ static void expect_command(struct bytes in, enum status_code code, const char *t
 
 static void expect_state(struct bytes in, enum status_code code, const char *text)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct errmsg msg = {.text = ""};
     struct state out, before;
     memset(&out, 0x5a, sizeof out);
@@ -99,11 +99,11 @@ static void an_id_of_a_wrong_length_is_named(void **state)
     uint8_t id[17] = {1};
     const size_t sizes[] = {1, 15, 17};
     for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
-        struct buffer invoke = {0};
+        struct buffer invoke = {};
         wire_bytes(&invoke, 1, id, sizes[i]);
         expect_body(BODY_INVOKE, &invoke, STATUS_INVALID, "invoke.invocation: ");
     }
-    struct buffer instance = {0};
+    struct buffer instance = {};
     wire_bytes(&instance, 3, id, 15);
     expect_body(BODY_INVOKE, &instance, STATUS_INVALID, "invoke.instance: 15 bytes, 16 expected");
 }
@@ -114,7 +114,7 @@ static void a_digest_of_a_wrong_length_is_named(void **state)
     uint8_t digest[33] = {1};
     const size_t sizes[] = {1, 31, 33};
     for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
-        struct buffer put = {0};
+        struct buffer put = {};
         wire_bytes(&put, 1, digest, sizes[i]);
         expect_body(BODY_CHUNK_PUT, &put, STATUS_INVALID, "chunk_put.digest: ");
     }
@@ -123,8 +123,8 @@ static void a_digest_of_a_wrong_length_is_named(void **state)
 static void an_absent_id_is_zero(void **state)
 {
     (void)state;
-    struct arena a = {0};
-    struct buffer in = {0}, empty = {0};
+    struct arena a = {};
+    struct buffer in = {}, empty = {};
     wire_envelope(&in, VERSION, BODY_INVOKE, &empty);
     struct message m;
     assert_int_equal(message_decode(whole(&in), &a, &m, NULL).code, STATUS_OK);
@@ -138,7 +138,7 @@ static void an_absent_id_is_zero(void **state)
 static void a_missing_nested_part_is_named(void **state)
 {
     (void)state;
-    struct buffer deploy = {0}, start = {0}, event = {0};
+    struct buffer deploy = {}, start = {}, event = {};
     expect_body(BODY_DEPLOY, &deploy, STATUS_INVALID, "deploy.spec: missing");
     expect_body(BODY_START, &start, STATUS_INVALID, "start.spec: missing");
     expect_body(BODY_INSTANCE_EVENT, &event, STATUS_INVALID, "instance_event.report: missing");
@@ -149,7 +149,7 @@ static void other_forms_of_the_envelope_are_unsupported_and_named(void **state)
     (void)state;
     const uint64_t versions[] = {0, ENVELOPE_FORM + 1, UINT32_MAX};
     for (size_t i = 0; i < sizeof versions / sizeof versions[0]; i++) {
-        struct buffer in = {0}, empty = {0};
+        struct buffer in = {}, empty = {};
         wire_envelope(&in, versions[i], BODY_HELLO, &empty);
         expect_message(whole(&in), STATUS_UNSUPPORTED, "envelope form");
         buffer_close(&in);
@@ -159,7 +159,7 @@ static void other_forms_of_the_envelope_are_unsupported_and_named(void **state)
 static void an_unknown_or_absent_body_is_unsupported(void **state)
 {
     (void)state;
-    struct buffer unknown = {0}, absent = {0};
+    struct buffer unknown = {}, absent = {};
     expect_body(BODY_UNKNOWN, &unknown, STATUS_UNSUPPORTED, "without a body that this build knows");
     expect_body(0, &absent, STATUS_UNSUPPORTED, "without a body that this build knows");
 }
@@ -167,8 +167,8 @@ static void an_unknown_or_absent_body_is_unsupported(void **state)
 static void an_unknown_field_is_skipped(void **state)
 {
     (void)state;
-    struct arena a = {0};
-    struct buffer in = {0}, hello = {0};
+    struct arena a = {};
+    struct buffer in = {}, hello = {};
     wire_number(&hello, 1, 7);
     wire_bytes(&hello, 900, "from the future", 15);
     wire_envelope(&in, VERSION, BODY_HELLO, &hello);
@@ -186,9 +186,9 @@ static void an_unknown_field_is_skipped(void **state)
 static void an_unknown_field_of_a_command_is_unsupported_wherever_it_is(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     struct command c = value_command(&a, COMMAND_DEPLOY), out;
-    struct buffer plain = {0}, top = {0}, body = {0}, spec = {0}, deploy = {0}, nested = {0};
+    struct buffer plain = {}, top = {}, body = {}, spec = {}, deploy = {}, nested = {};
     assert_int_equal(command_encode(&c, &plain).code, STATUS_OK);
     assert_int_equal(command_decode(whole(&plain), &a, &out, NULL).code, STATUS_OK);
 
@@ -217,11 +217,11 @@ static void an_unknown_field_of_a_command_is_unsupported_wherever_it_is(void **s
 static void an_unknown_field_of_a_state_is_unsupported_wherever_it_is(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     struct errmsg msg = {.text = ""};
     struct state out;
     struct state_job job;
-    struct buffer function = {0}, nested = {0}, in = {0};
+    struct buffer function = {}, nested = {}, in = {};
     wire_number(&function, 900, 1);
     wire_bytes(&nested, STATE_FUNCTIONS, function.data, function.size);
     assert_int_equal(state_decode(whole(&nested), &a, &out, &msg).code, STATUS_UNSUPPORTED);
@@ -239,8 +239,8 @@ static void an_unknown_field_of_a_state_is_unsupported_wherever_it_is(void **sta
 static void the_last_of_two_bodies_counts(void **state)
 {
     (void)state;
-    struct arena a = {0};
-    struct buffer in = {0}, empty = {0};
+    struct arena a = {};
+    struct buffer in = {}, empty = {};
     wire_envelope(&in, VERSION, BODY_HELLO, &empty);
     wire_bytes(&in, BODY_INVOKE, "", 0);
     struct message m;
@@ -266,7 +266,7 @@ static void garbage_is_invalid(void **state)
     expect_command(bytes_of(garbage, sizeof garbage), STATUS_INVALID,
                    "command of 11 bytes: malformed");
     expect_state(bytes_of(garbage, sizeof garbage), STATUS_INVALID, "state of 11 bytes: malformed");
-    struct arena a = {0};
+    struct arena a = {};
     struct function_spec spec;
     assert_int_equal(function_spec_decode(bytes_of(garbage, sizeof garbage), &a, &spec, NULL).code,
                      STATUS_INVALID);
@@ -279,13 +279,13 @@ static void every_message_cut_at_every_byte_is_refused(void **state)
 {
     (void)state;
     for (int type = MESSAGE_NONE + 1; type < MESSAGE_TYPE_COUNT_; type++) {
-        struct arena a = {0};
-        struct buffer out = {0};
+        struct arena a = {};
+        struct buffer out = {};
         struct message m = value_message(&a, (enum message_type)type);
         assert_int_equal(message_encode(&m, &out).code, STATUS_OK);
         for (size_t size = 0; size < out.size; size++) {
             uint8_t *cut = mem_must(mem_dup(out.data, size));
-            struct arena into = {0};
+            struct arena into = {};
             struct message back;
             struct status decoded = message_decode(bytes_of(cut, size), &into, &back, NULL);
             assert_true(decoded.code == STATUS_INVALID || decoded.code == STATUS_UNSUPPORTED);
@@ -301,14 +301,14 @@ static void every_command_cut_at_every_byte_is_refused(void **state)
 {
     (void)state;
     for (int type = COMMAND_NONE + 1; type < COMMAND_TYPE_COUNT_; type++) {
-        struct arena a = {0};
-        struct buffer out = {0};
+        struct arena a = {};
+        struct buffer out = {};
         struct command c = value_command(&a, (enum command_type)type);
         assert_int_equal(command_encode(&c, &out).code, STATUS_OK);
         for (size_t size = 0; size < out.size; size++) {
             uint8_t *cut = mem_must(mem_dup(out.data, size));
             struct command back;
-            struct arena into = {0};
+            struct arena into = {};
             assert_int_not_equal(command_decode(bytes_of(cut, size), &into, &back, NULL).code,
                                  STATUS_OK);
             arena_close(&into);
@@ -324,14 +324,14 @@ static void every_command_cut_at_every_byte_is_refused(void **state)
 static void a_state_cut_anywhere_is_refused_or_shorter(void **state)
 {
     (void)state;
-    struct arena a = {0};
-    struct buffer out = {0};
+    struct arena a = {};
+    struct buffer out = {};
     struct state s = value_state(&a);
     assert_int_equal(state_encode(&s, &out).code, STATUS_OK);
     size_t refused = 0;
     for (size_t size = 0; size < out.size; size++) {
         uint8_t *cut = mem_must(mem_dup(out.data, size));
-        struct arena into = {0};
+        struct arena into = {};
         struct state back;
         struct status decoded = state_decode(bytes_of(cut, size), &into, &back, NULL);
         refused += !status_is_ok(decoded);
@@ -347,12 +347,12 @@ static void a_state_cut_anywhere_is_refused_or_shorter(void **state)
 static void a_list_of_the_limit_passes_and_one_more_does_not(void **state)
 {
     (void)state;
-    struct buffer records = {0}, in = {0};
+    struct buffer records = {}, in = {};
     for (size_t i = 0; i < CODEC_LIST_MAX; i++) {
         wire_bytes(&records, RECORDS_ROWS, "", 0);
     }
     wire_envelope(&in, VERSION, BODY_RECORDS, &records);
-    struct arena a = {0};
+    struct arena a = {};
     struct message m;
     assert_int_equal(message_decode(whole(&in), &a, &m, NULL).code, STATUS_OK);
     assert_int_equal(m.records.rows_count, CODEC_LIST_MAX);
@@ -365,8 +365,8 @@ static void a_list_of_the_limit_passes_and_one_more_does_not(void **state)
 static void every_arena_too_small_is_a_limit(void **state)
 {
     (void)state;
-    struct arena a = {0};
-    struct buffer out = {0};
+    struct arena a = {};
+    struct buffer out = {};
     struct message m = value_message(&a, MESSAGE_NODE_REGISTER);
     assert_int_equal(message_encode(&m, &out).code, STATUS_OK);
     bool passed = false;
@@ -388,11 +388,11 @@ static void every_arena_too_small_is_a_limit(void **state)
 static void bad_commands_are_named(void **state)
 {
     (void)state;
-    struct buffer in = {0};
+    struct buffer in = {};
     wire_bytes(&in, COMMAND_BODY_DEPLOY, "", 0);
     expect_command(whole(&in), STATUS_INVALID, "command_deploy.spec: missing");
     buffer_close(&in);
-    struct buffer rollback = {0};
+    struct buffer rollback = {};
     wire_bytes(&rollback, 2, "short", 5);
     wire_bytes(&in, COMMAND_BODY_ROLLBACK, rollback.data, rollback.size);
     expect_command(whole(&in), STATUS_INVALID,
@@ -407,7 +407,7 @@ static void bad_commands_are_named(void **state)
 static void bad_states_are_named(void **state)
 {
     (void)state;
-    struct buffer in = {0}, function = {0};
+    struct buffer in = {}, function = {};
     wire_bytes(&function, FUNCTION_CURRENT, "short", 5);
     wire_bytes(&in, STATE_FUNCTIONS, function.data, function.size);
     expect_state(whole(&in), STATUS_INVALID, "state_function.current: 5 bytes, 32 expected");

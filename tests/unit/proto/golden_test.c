@@ -29,7 +29,7 @@ static void expect_bytes(const struct buffer *made, const char *hex)
 
 static struct buffer bytes_from(const char *hex)
 {
-    struct buffer b = {0};
+    struct buffer b = {};
     for (size_t i = 0; hex[i] != '\0'; i += 2) {
         unsigned byte = 0;
         assert_int_equal(sscanf(hex + i, "%2x", &byte), 1);
@@ -65,15 +65,15 @@ static void instance_as_released(struct instance_report *report)
     report->ready_memory_bytes = 0;
     report->notice = "";
     report->probe = 0;
-    report->holder = (struct id128){0};
+    report->holder = (struct id128){};
     report->background = false;
     report->listeners = bytes_of(NULL, 0);
 }
 
 static void message_is(enum message_type type, const char *hex)
 {
-    struct arena a = {0};
-    struct buffer made = {0}, golden = bytes_from(hex);
+    struct arena a = {};
+    struct buffer made = {}, golden = bytes_from(hex);
     struct message m = value_message(&a, type), back;
     if (type == MESSAGE_NODE_REGISTER) {
         m.node_register.finished_count = 0; /* A list that is empty adds no bytes. */
@@ -118,13 +118,13 @@ static void message_is(enum message_type type, const char *hex)
         m.call.caller_count = m.call.trace.size = 0;
         m.call.kind = m.call.stream = 0;
         m.call.revision = m.call.link = "";
-        m.call.instance = (struct id128){0};
+        m.call.instance = (struct id128){};
         m.call.session = 0;
         m.call.body_follows = m.call.overflows = m.call.opens_page = false;
-        m.call.release_tokens = (struct bytes){0};
+        m.call.release_tokens = (struct bytes){};
         m.call.routing = 0;
         m.call.is_get = false;
-        m.call.claims = m.call.hold = (struct id128){0};
+        m.call.claims = m.call.hold = (struct id128){};
     }
     if (type == MESSAGE_CALL_REPLY) {
         m.call_reply.function = "";
@@ -139,7 +139,7 @@ static void message_is(enum message_type type, const char *hex)
         m.invoke.kind = m.invoke.stream = m.invoke.depth = 0;
         m.invoke.trace.size = m.invoke.queue_us = 0;
         m.invoke.cold = m.invoke.body_follows = m.invoke.overflows = false;
-        m.invoke.origin = (struct bytes){0};
+        m.invoke.origin = (struct bytes){};
         m.invoke.slots = 0;
         m.invoke.key = m.invoke.index = 0;
         m.invoke.assigned = m.invoke.resumes = false;
@@ -147,7 +147,7 @@ static void message_is(enum message_type type, const char *hex)
         m.invoke.parent_count = 0;
         m.invoke.streamed_count = 0;
         m.invoke.lease_us = m.invoke.scheduled_ms = 0;
-        m.invoke.hold = (struct id128){0};
+        m.invoke.hold = (struct id128){};
     }
     if (type == MESSAGE_RESULT) {
         m.result.kind = m.result.hold_end = m.result.exit_code = 0;
@@ -166,8 +166,8 @@ static void message_is(enum message_type type, const char *hex)
 
 static void command_is(const struct command *c, const char *hex)
 {
-    struct arena a = {0};
-    struct buffer made = {0};
+    struct arena a = {};
+    struct buffer made = {};
     struct command back;
     assert_int_equal(command_encode(c, &made).code, STATUS_OK);
     expect_bytes(&made, hex);
@@ -187,7 +187,7 @@ static void hello_keeps_its_bytes(void **state)
 static void a_hello_without_a_word_on_members_is_read(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     struct message m;
     struct buffer before = bytes_from(golden_hello_before);
     assert_int_equal(message_decode(bytes_of(before.data, before.size), &a, &m, NULL).code,
@@ -202,7 +202,7 @@ static void a_hello_without_a_word_on_members_is_read(void **state)
 static void a_hello_without_a_cluster_id_is_read(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     struct message m;
     struct buffer before = bytes_from(golden_hello_without_id);
     assert_int_equal(message_decode(bytes_of(before.data, before.size), &a, &m, NULL).code,
@@ -240,7 +240,7 @@ static void result_keeps_its_bytes(void **state)
 static void a_result_that_cannot_be_final_is_read(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     struct message m;
     struct buffer before = bytes_from(golden_result_before);
     assert_int_equal(message_decode(bytes_of(before.data, before.size), &a, &m, NULL).code,
@@ -260,7 +260,7 @@ static void node_register_keeps_its_bytes(void **state)
 static void a_registration_without_gpus_is_read(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     struct message m;
     struct buffer before = bytes_from(golden_node_register_before);
     assert_int_equal(message_decode(bytes_of(before.data, before.size), &a, &m, NULL).code,
@@ -274,7 +274,7 @@ static void a_registration_without_gpus_is_read(void **state)
 static void a_registration_without_a_word_on_images_is_read(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     struct message m;
     struct buffer before = bytes_from(golden_node_register_images);
     assert_int_equal(message_decode(bytes_of(before.data, before.size), &a, &m, NULL).code,
@@ -288,7 +288,7 @@ static void a_registration_without_a_word_on_images_is_read(void **state)
 static void a_registration_without_a_clock_is_read(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     struct message m;
     struct buffer before = bytes_from(golden_node_register_clock);
     assert_int_equal(message_decode(bytes_of(before.data, before.size), &a, &m, NULL).code,
@@ -302,7 +302,7 @@ static void a_registration_without_a_clock_is_read(void **state)
 static void a_registration_without_shares_is_read(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     struct message m;
     struct buffer before = bytes_from(golden_node_register_shares);
     assert_int_equal(message_decode(bytes_of(before.data, before.size), &a, &m, NULL).code,
@@ -317,7 +317,7 @@ static void a_registration_without_shares_is_read(void **state)
 static void command_deploy_keeps_its_bytes(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     const struct command c = value_deploy_first(&a);
     command_is(&c, golden_command_deploy);
     arena_close(&a);
@@ -326,8 +326,8 @@ static void command_deploy_keeps_its_bytes(void **state)
 static void state_keeps_its_bytes(void **state)
 {
     (void)state;
-    struct arena a = {0};
-    struct buffer made = {0}, golden = bytes_from(golden_state);
+    struct arena a = {};
+    struct buffer made = {}, golden = bytes_from(golden_state);
     struct state s = value_state_first(&a), back;
     assert_int_equal(state_encode(&s, &made).code, STATUS_OK);
     expect_bytes(&made, golden_state);
@@ -342,8 +342,8 @@ static void state_keeps_its_bytes(void **state)
 static void a_state_of_version_2_says_so_and_is_the_same_otherwise(void **state)
 {
     (void)state;
-    struct arena a = {0};
-    struct buffer made = {0}, golden = bytes_from(golden_state), version = bytes_from("800102");
+    struct arena a = {};
+    struct buffer made = {}, golden = bytes_from(golden_state), version = bytes_from("800102");
     struct state s = value_state_first(&a);
     s.cluster_version = 2;
     assert_int_equal(state_encode(&s, &made).code, STATUS_OK);
@@ -370,7 +370,7 @@ static void commands_of_version_6_keep_their_bytes(void **state)
         {COMMAND_IMAGE_GC, golden_command_image_gc},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct arena a = {0};
+        struct arena a = {};
         struct command c = value_command(&a, rows[i].type);
         if (c.type == COMMAND_RELEASE) { /* Version 21 added it. */
             c.command_release.forget = false;
@@ -419,7 +419,7 @@ static void a_state_of_version_6_keeps_its_bytes(void **state)
                             .backup_count = 1,
                             .access_lowered_ms = 4,
                             .schedulers_most = 5};
-    struct buffer made = {0}, job = {0};
+    struct buffer made = {}, job = {};
     assert_int_equal(state_encode(&s, &made).code, STATUS_OK);
     expect_bytes(&made, golden_state_6);
     assert_int_equal(state_job_encode(&(struct state_job){.release = 2}, &job).code, STATUS_OK);
@@ -501,7 +501,7 @@ static void pools_and_machines_keep_their_bytes(void **state)
                             .pools_count = 1,
                             .machines = &machine,
                             .machines_count = 1};
-    struct buffer made = {0};
+    struct buffer made = {};
     assert_int_equal(state_encode(&s, &made).code, STATUS_OK);
     expect_bytes(&made, golden_state_pools);
     buffer_close(&made);
@@ -531,7 +531,7 @@ static void pool_joins_and_labels_keep_their_bytes(void **state)
                             .pool_certificates_count = 1,
                             .pool_family_first = 3,
                             .pool_family_next = 4};
-    struct buffer made = {0};
+    struct buffer made = {};
     assert_int_equal(state_encode(&s, &made).code, STATUS_OK);
     expect_bytes(&made,
                  "220852060a01621201632a07520161580160028001079203080a016110031a0162980303a00304");
@@ -562,7 +562,7 @@ static void a_state_of_version_7_keeps_its_bytes(void **state)
                             .functions_count = 1,
                             .api_tokens = &api_token,
                             .api_tokens_count = 1};
-    struct buffer made = {0};
+    struct buffer made = {};
     assert_int_equal(state_encode(&s, &made).code, STATUS_OK);
     expect_bytes(&made, golden_state_7);
     buffer_close(&made);
@@ -650,7 +650,7 @@ static void layers_and_lineages_keep_their_bytes(void **state)
     command_is(&(struct command){.type = COMMAND_SPAWN,
                                  .command_spawn = {.lineage = &lineage, .lineage_count = 1}},
                "e2011c8201190a100202020202020202020202020202020212016118032001");
-    struct buffer job = {0};
+    struct buffer job = {};
     assert_int_equal(
         state_job_encode(&(struct state_job){.lineage = &lineage, .lineage_count = 1}, &job).code,
         STATUS_OK);
@@ -694,7 +694,7 @@ static void a_state_of_version_8_keeps_its_bytes(void **state)
                             .sso_count = 1,
                             .vulns = &vulns,
                             .vulns_count = 1};
-    struct buffer made = {0};
+    struct buffer made = {};
     assert_int_equal(state_encode(&s, &made).code, STATUS_OK);
     expect_bytes(&made,
                  "800108aa0109180120012802320161ba0107480350045a0162ca010560056a0163d201022806d002"
@@ -713,7 +713,7 @@ static void a_state_of_version_8_keeps_its_bytes(void **state)
 static void a_plain_hello_is_as_the_specification_says(void **state)
 {
     (void)state;
-    struct buffer made = {0};
+    struct buffer made = {};
     const struct message m = {.type = MESSAGE_HELLO,
                               .request = 5,
                               .hello = {.version_min = 1, .version_max = 1, .build = "b"}};

@@ -26,7 +26,7 @@ static struct invoke invoke_of(const char *user, const char *request, bool body_
 /* expected: NULL if the request is refused. */
 static void expect(struct invoke v, const char *expected)
 {
-    struct buffer out = {0};
+    struct buffer out = {};
     assert_int_equal(http_caller_write(&v, &out, NULL).code,
                      expected != NULL ? STATUS_OK : STATUS_INVALID);
     assert_true(status_is_ok(buffer_append(&out, "", 1)));
@@ -107,7 +107,7 @@ static void the_header_counts_towards_a_frame(void **state)
     for (size_t over = 0; over <= 1; over++) {
         const size_t size = RUNNER_FRAME_BYTES_MAX - strlen(ADA) + over;
         uint8_t *request = memset(mem_must(mem_alloc(size)), 'a', size);
-        struct buffer out = {0};
+        struct buffer out = {};
         memcpy(request, GET "a:", sizeof GET "a:" - 1);
         memcpy(request + size - 4, (const uint8_t[]){'\r', '\n', '\r', '\n'}, 4);
         const struct invoke v = {.user = "user/ada", .payload = bytes_of(request, size)};

@@ -16,7 +16,7 @@
 static void what_the_first_version_had_needs_version_1(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     const struct command c = value_deploy_first(&a);
     assert_int_equal(command_need(&c).version, 1);
     assert_int_equal(function_spec_need(c.command_deploy.spec).version, 1);
@@ -48,8 +48,8 @@ static void a_new_cluster_version_needs_itself(void **state)
 static void a_command_of_a_later_version_is_not_read(void **state)
 {
     (void)state;
-    struct arena a = {0};
-    struct buffer bytes = {0};
+    struct arena a = {};
+    struct buffer bytes = {};
     struct command out;
     struct errmsg msg = {.text = ""};
     const struct command c = {.type = COMMAND_CLUSTER_VERSION,
@@ -68,8 +68,8 @@ static void a_state_does_not_hold_more_than_its_version_has(void **state)
     /* The fields 16, cluster_version, and 600, retention_began_ms. */
     static const uint8_t too_much[] = {0x80, 0x01, 21, 0xc0, 0x25, 0x01};
     static const uint8_t later[] = {0x80, 0x01, VERSION_LATEST + 1};
-    struct arena a = {0};
-    struct buffer bytes = {0};
+    struct arena a = {};
+    struct buffer bytes = {};
     struct state s = {.cluster_version = 21, .retention_began_ms = 1};
     assert_int_equal(state_need(&s).version, 22);
     assert_int_equal(state_encode(&s, &bytes).code, STATUS_UNSUPPORTED);

@@ -22,8 +22,8 @@ static struct bytes whole(const struct buffer *b)
 
 static void message_passes(const struct message *m)
 {
-    struct arena a = {0};
-    struct buffer out = {0};
+    struct arena a = {};
+    struct buffer out = {};
     struct message back;
     struct errmsg msg = {.text = ""};
     assert_int_equal(message_encode(m, &out).code, STATUS_OK);
@@ -39,7 +39,7 @@ static void every_message_comes_back_with_every_field(void **state)
 {
     (void)state;
     for (int type = MESSAGE_NONE + 1; type < MESSAGE_TYPE_COUNT_; type++) {
-        struct arena a = {0};
+        struct arena a = {};
         struct message m = value_message(&a, (enum message_type)type);
         message_passes(&m);
         arena_close(&a);
@@ -50,7 +50,7 @@ static void every_empty_message_comes_back_empty(void **state)
 {
     (void)state;
     for (int type = MESSAGE_NONE + 1; type < MESSAGE_TYPE_COUNT_; type++) {
-        struct arena a = {0};
+        struct arena a = {};
         struct message m = value_message_empty(&a, (enum message_type)type);
         message_passes(&m);
         arena_close(&a);
@@ -61,8 +61,8 @@ static void every_command_comes_back_with_every_field(void **state)
 {
     (void)state;
     for (int type = COMMAND_NONE + 1; type < COMMAND_TYPE_COUNT_; type++) {
-        struct arena a = {0};
-        struct buffer out = {0};
+        struct arena a = {};
+        struct buffer out = {};
         struct command c = value_command(&a, (enum command_type)type), back;
         assert_int_equal(command_encode(&c, &out).code, STATUS_OK);
         assert_int_equal(command_decode(whole(&out), &a, &back, NULL).code, STATUS_OK);
@@ -77,8 +77,8 @@ static void every_command_comes_back_with_every_field(void **state)
 static void a_state_comes_back_with_every_field(void **state)
 {
     (void)state;
-    struct arena a = {0};
-    struct buffer out = {0};
+    struct arena a = {};
+    struct buffer out = {};
     struct state s = value_state(&a), back;
     assert_int_equal(state_encode(&s, &out).code, STATUS_OK);
     assert_int_equal(state_decode(whole(&out), &a, &back, NULL).code, STATUS_OK);
@@ -90,8 +90,8 @@ static void a_state_comes_back_with_every_field(void **state)
 static void a_job_comes_back_with_every_field(void **state)
 {
     (void)state;
-    struct arena a = {0};
-    struct buffer out = {0};
+    struct arena a = {};
+    struct buffer out = {};
     struct state_job j = value_state_job(&a), back;
     assert_int_equal(state_job_encode(&j, &out).code, STATUS_OK);
     assert_int_equal(state_job_decode(whole(&out), &a, &back, NULL).code, STATUS_OK);
@@ -103,8 +103,8 @@ static void a_job_comes_back_with_every_field(void **state)
 static void a_spec_comes_back_and_encodes_the_same_each_time(void **state)
 {
     (void)state;
-    struct arena a = {0};
-    struct buffer out = {0}, again = {0};
+    struct arena a = {};
+    struct buffer out = {}, again = {};
     struct function_spec s = value_spec(&a), back;
     assert_int_equal(function_spec_encode(&s, &out).code, STATUS_OK);
     assert_int_equal(function_spec_decode(whole(&out), &a, &back, NULL).code, STATUS_OK);
@@ -120,7 +120,7 @@ static void a_spec_comes_back_and_encodes_the_same_each_time(void **state)
 static void a_changed_field_is_seen(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     struct message m = value_message(&a, MESSAGE_START), other = m;
     other.start.revision.v[31] ^= 1;
     assert_false(message_equal(&m, &other));
@@ -136,8 +136,8 @@ static void a_changed_field_is_seen(void **state)
 static void decoding_shares_no_bytes_with_its_input(void **state)
 {
     (void)state;
-    struct arena a = {0};
-    struct buffer out = {0};
+    struct arena a = {};
+    struct buffer out = {};
     struct message m = value_message(&a, MESSAGE_CALL_REPLY), back;
     assert_int_equal(message_encode(&m, &out).code, STATUS_OK);
     assert_int_equal(message_decode(whole(&out), &a, &back, NULL).code, STATUS_OK);
@@ -150,8 +150,8 @@ static void decoding_shares_no_bytes_with_its_input(void **state)
 static void encoding_appends_to_what_is_there(void **state)
 {
     (void)state;
-    struct arena a = {0};
-    struct buffer out = {0};
+    struct arena a = {};
+    struct buffer out = {};
     struct message m = value_message(&a, MESSAGE_CALL), back;
     assert_int_equal(buffer_append(&out, "head", 4).code, STATUS_OK);
     assert_int_equal(message_encode(&m, &out).code, STATUS_OK);
@@ -176,7 +176,7 @@ static void an_envelope_has_the_shortest_bytes_for_numbers_of_each_length(void *
                                   .request = numbers[i % count],
                                   .term = numbers[(i + i / count) % count],
                                   .call.payload = bytes_of(payload, sizes[i / count])};
-        struct buffer out = {0}, body = {0}, expected = {0};
+        struct buffer out = {}, body = {}, expected = {};
         if (m.call.payload.size > 0) {
             wire_bytes(&body, CALL_PAYLOAD, payload, m.call.payload.size);
         }
@@ -198,8 +198,8 @@ static void an_envelope_has_the_shortest_bytes_for_numbers_of_each_length(void *
 static void absent_texts_are_empty_after_decoding(void **state)
 {
     (void)state;
-    struct arena a = {0};
-    struct buffer out = {0};
+    struct arena a = {};
+    struct buffer out = {};
     const struct message m = {.type = MESSAGE_QUERY};
     struct message back;
     assert_int_equal(message_encode(&m, &out).code, STATUS_OK);
@@ -213,7 +213,7 @@ static void absent_texts_are_empty_after_decoding(void **state)
 static void a_copied_spec_is_equal_and_its_own(void **state)
 {
     (void)state;
-    struct arena from = {0}, to = {0};
+    struct arena from = {}, to = {};
     struct function_spec s = value_spec(&from), copy, expected;
     assert_int_equal(function_spec_copy(&to, &s, &copy).code, STATUS_OK);
     arena_close(&from); /* A copy that borrowed would be caught by the sanitizer here. */
@@ -242,9 +242,9 @@ static void encoding_without_memory_leaves_the_buffer(void **state)
 {
     (void)state;
     for (int type = MESSAGE_NONE + 1; type < MESSAGE_TYPE_COUNT_; type++) {
-        struct arena a = {0};
+        struct arena a = {};
         struct message m = value_message(&a, (enum message_type)type);
-        struct buffer out = {0};
+        struct buffer out = {};
         assert_int_equal(buffer_append(&out, "head", 4).code, STATUS_OK);
         for (unsigned n = 0; n < ALLOCATIONS_MAX; n++) {
             mem_fault(n, 1);
@@ -267,15 +267,15 @@ static void decoding_without_memory_leaves_the_result(void **state)
 {
     (void)state;
     for (int type = MESSAGE_NONE + 1; type < MESSAGE_TYPE_COUNT_; type++) {
-        struct arena a = {0};
+        struct arena a = {};
         struct message m = value_message(&a, (enum message_type)type);
-        struct buffer out = {0};
+        struct buffer out = {};
         assert_int_equal(message_encode(&m, &out).code, STATUS_OK);
         struct message back, before;
         memset(&back, 0x5a, sizeof back);
         before = back;
         for (unsigned n = 0; n < ALLOCATIONS_MAX; n++) {
-            struct arena into = {0};
+            struct arena into = {};
             struct errmsg msg = {.text = ""};
             mem_fault(n, 1);
             struct status s = message_decode(whole(&out), &into, &back, &msg);
@@ -298,10 +298,10 @@ static void decoding_without_memory_leaves_the_result(void **state)
 static void commands_and_states_without_memory_fail_cleanly(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     struct command c = value_command(&a, COMMAND_DEPLOY);
     struct state s = value_state(&a);
-    struct buffer command = {0}, snapshot = {0};
+    struct buffer command = {}, snapshot = {};
     bool command_done = false, state_done = false;
     for (unsigned n = 0; n < ALLOCATIONS_MAX && !(command_done && state_done); n++) {
         mem_fault(n, 1);
@@ -321,7 +321,7 @@ static void commands_and_states_without_memory_fail_cleanly(void **state)
     }
     command_done = state_done = false;
     for (unsigned n = 0; n < ALLOCATIONS_MAX && !(command_done && state_done); n++) {
-        struct arena into = {0};
+        struct arena into = {};
         struct command command_back;
         struct state state_back;
         mem_fault(n, 1);
@@ -344,7 +344,7 @@ static void commands_and_states_without_memory_fail_cleanly(void **state)
 static void copying_a_spec_without_memory_leaves_the_result(void **state)
 {
     (void)state;
-    struct arena from = {0};
+    struct arena from = {};
     struct function_spec s = value_spec(&from);
     struct function_spec copy = {.cpu_millis = 77};
     for (unsigned n = 0; n < ALLOCATIONS_MAX; n++) {

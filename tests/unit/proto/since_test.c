@@ -42,7 +42,7 @@ static void a_later_field_at_its_default_needs_nothing(void **state)
     (void)state;
     a_spawn_needs(
         (struct command_spawn){.function = "f", .payload = bytes_of("", 0), .priority = 9}, 1, "");
-    struct text none[1] = {{0}};
+    struct text none[1] = {};
     a_deploy_needs((struct function_spec){.gpu_model = "", .egress = none, .gpu_count = 1}, 1, "");
     a_deploy_needs((struct function_spec){.gpu_model = NULL}, 1, "");
 }

@@ -178,7 +178,7 @@ struct message value_message(struct arena *a, enum message_type type)
     switch (type) {
 #define ROW_CASE(ty, camel, upper)                                                                 \
     case MESSAGE_##upper:                                                                          \
-        m.ty = (struct ty){0};                                                                     \
+        m.ty = (struct ty){};                                                                      \
         fill_##ty(a, &n, false, &m.ty);                                                            \
         break;
         MESSAGES(ROW_CASE)
@@ -222,7 +222,7 @@ struct command value_command(struct arena *a, enum command_type type)
     switch (type) {
 #define ROW_CASE(ty, camel, upper)                                                                 \
     case upper:                                                                                    \
-        c.ty = (struct ty){0};                                                                     \
+        c.ty = (struct ty){};                                                                      \
         fill_##ty(a, &n, false, &c.ty);                                                            \
         break;
         COMMANDS(ROW_CASE)
@@ -240,7 +240,7 @@ struct command value_command(struct arena *a, enum command_type type)
 struct state value_state(struct arena *a)
 {
     unsigned n = 0;
-    struct state s = {0};
+    struct state s = {};
     fill_state(a, &n, false, &s);
     s.cluster_version = VERSION_LATEST;
     return s;
@@ -249,7 +249,7 @@ struct state value_state(struct arena *a)
 struct function_spec value_spec(struct arena *a)
 {
     unsigned n = 0;
-    struct function_spec s = {0};
+    struct function_spec s = {};
     fill_function_spec(a, &n, false, &s);
     return s;
 }
@@ -267,7 +267,7 @@ struct command value_deploy_first(struct arena *a)
 struct state value_state_first(struct arena *a)
 {
     unsigned n = 0;
-    struct state s = {0};
+    struct state s = {};
     fill_state(a, &n, true, &s);
     return s;
 }
@@ -323,7 +323,7 @@ bool spec_equal(const struct function_spec *x, const struct function_spec *y)
 struct state_job value_state_job(struct arena *a)
 {
     unsigned n = 0;
-    struct state_job j = {0};
+    struct state_job j = {};
     fill_state_job(a, &n, false, &j);
     return j;
 }

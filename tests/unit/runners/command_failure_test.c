@@ -76,7 +76,7 @@ static void a_text_that_does_not_fit_is_cut(void **state)
 
 static void expect_interpreter(const void *head, size_t size, const char *name)
 {
-    struct bytes out = {0};
+    struct bytes out = {};
     assert_int_equal(program_interpreter(bytes_of(head, size), &out), name != NULL);
     if (name != NULL) {
         assert_int_equal(out.size, strlen(name));

@@ -14,8 +14,8 @@
 
 static void expect_args(const struct runner_recipe *r, const char *const *words)
 {
-    struct runner_args args = {0};
-    struct errmsg msg = {0};
+    struct runner_args args = {};
+    struct errmsg msg = {};
     struct status s = runner_args_make(r, &args, &msg);
     assert_string_equal(msg.text, "");
     assert_true(status_is_ok(s));
@@ -33,7 +33,7 @@ static void expect_args(const struct runner_recipe *r, const char *const *words)
 static void expect_refused(const struct runner_recipe *r, enum status_code code, const char *text)
 {
     struct runner_args args = {.count = 99};
-    struct errmsg msg = {0};
+    struct errmsg msg = {};
     assert_int_equal(runner_args_make(r, &args, &msg).code, code);
     assert_string_equal(msg.text, text);
     assert_int_equal(args.count, 99);
@@ -74,7 +74,7 @@ static void refuses_unknown_runtimes(void **state)
     (void)state;
     expect_refused(&(struct runner_recipe){.runtime = "cobol", .handler = "x"}, STATUS_INVALID,
                    "runtime: not python, c or command: \"cobol\"");
-    expect_refused(&(struct runner_recipe){0}, STATUS_INVALID,
+    expect_refused(&(struct runner_recipe){}, STATUS_INVALID,
                    "runtime: not python, c or command: \"\"");
 }
 

@@ -33,8 +33,8 @@ static void both_ways(const struct runner_header *h, struct bytes golden)
     size_t size = runner_header_encode(h, out);
     assert_int_equal(size + 2, golden.size);
     assert_memory_equal(out, golden.data, size);
-    struct runner_header read = {0};
-    struct bytes data = {0};
+    struct runner_header read = {};
+    struct bytes data = {};
     assert_true(status_is_ok(runner_packet_decode(golden, &read, &data, NULL)));
     assert_memory_equal(&read, h, sizeof read);
     assert_true(bytes_equal(data, bytes_of("hi", 2)));
@@ -79,8 +79,8 @@ static void an_invocation_has_its_name_in_front(void **state)
 static void expect_refused(struct bytes from, const char *text)
 {
     struct runner_header h = {.type = 99};
-    struct bytes data = {0};
-    struct errmsg msg = {0};
+    struct bytes data = {};
+    struct errmsg msg = {};
     assert_int_equal(runner_packet_decode(from, &h, &data, &msg).code, STATUS_INVALID);
     assert_string_equal(msg.text, text);
     assert_int_equal(h.type, 99);
@@ -128,8 +128,8 @@ static void round_trip_with(size_t size, struct id128 invocation, struct bytes t
                                 bytes_of(data, size), invocation,        trace};
     struct runner_split split;
     assert_true(status_is_ok(runner_split_init(&split, &sent, NULL)));
-    struct runner_frames f = {0};
-    struct runner_frame got = {0};
+    struct runner_frames f = {};
+    struct runner_frame got = {};
     size_t packets = 0;
     bool complete = false;
     while (!runner_split_done(&split)) {
@@ -202,7 +202,7 @@ static void a_scheduled_time_travels_with_or_without_a_context(void **state)
     (void)state;
     static const char parent[] = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
     uint8_t room[RUNNER_TRACE_BYTES_MAX];
-    struct runner_trace t = {0};
+    struct runner_trace t = {};
     assert_int_equal(runner_trace_encode(&t, room).size, 0);
     t.scheduled_ms = 0x0102030405;
     struct bytes made = runner_trace_encode(&t, room);
@@ -230,7 +230,7 @@ static void frames_of_all_sizes_survive(void **state)
                                    RUNNER_FRAME_BYTES_MAX - 1,
                                    RUNNER_FRAME_BYTES_MAX};
     for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
-        round_trip(sizes[i], (struct id128){0});
+        round_trip(sizes[i], (struct id128){});
         round_trip(sizes[i], (struct id128){1, 2});
     }
 }
@@ -240,7 +240,7 @@ static void a_frame_over_the_limit_is_not_sent(void **state)
     (void)state;
     struct runner_frame frame = {.data = {packet, RUNNER_FRAME_BYTES_MAX + 1}};
     struct runner_split split = {.sent = 99};
-    struct errmsg msg = {0};
+    struct errmsg msg = {};
     assert_int_equal(runner_split_init(&split, &frame, &msg).code, STATUS_LIMIT);
     assert_int_equal(split.sent, 99);
 }
@@ -249,8 +249,8 @@ static void a_frame_over_the_limit_is_dropped(void **state)
 {
     (void)state;
     static const uint8_t block[RUNNER_PACKET_DATA_MAX];
-    struct runner_frames f = {0};
-    struct runner_frame out = {0};
+    struct runner_frames f = {};
+    struct runner_frame out = {};
     uint8_t flags = RUNNER_FLAG_FIRST | RUNNER_FLAG_MORE;
     for (size_t size = 0; size < RUNNER_FRAME_BYTES_MAX; size += sizeof block) {
         assert_false(take(&f, make(RUNNER_INVOKE, flags, 1, block, sizeof block), &out));
@@ -268,8 +268,8 @@ static void a_frame_over_the_limit_is_dropped(void **state)
 static void frames_may_interleave(void **state)
 {
     (void)state;
-    struct runner_frames f = {0};
-    struct runner_frame out = {0};
+    struct runner_frames f = {};
+    struct runner_frame out = {};
     uint8_t begin = RUNNER_FLAG_FIRST | RUNNER_FLAG_MORE;
     assert_false(take(&f, make(RUNNER_INVOKE, begin, 1, "a", 1), &out));
     assert_false(take(&f, make(RUNNER_INVOKE, begin, 2, "x", 1), &out));
@@ -285,8 +285,8 @@ static void frames_may_interleave(void **state)
 static void a_first_packet_drops_the_unfinished_frame(void **state)
 {
     (void)state;
-    struct runner_frames f = {0};
-    struct runner_frame out = {0};
+    struct runner_frames f = {};
+    struct runner_frame out = {};
     uint8_t begin = RUNNER_FLAG_FIRST | RUNNER_FLAG_MORE;
     assert_false(take(&f, make(RUNNER_INVOKE, begin, 1, "old", 3), &out));
     assert_false(take(&f, make(RUNNER_INVOKE, begin, 1, "new", 3), &out));
@@ -302,10 +302,10 @@ static void a_first_packet_drops_the_unfinished_frame(void **state)
 static void a_tail_without_a_head_is_refused(void **state)
 {
     (void)state;
-    struct runner_frames f = {0};
+    struct runner_frames f = {};
     struct runner_frame out = {.id = 42};
     bool complete = false;
-    struct errmsg msg = {0};
+    struct errmsg msg = {};
     struct bytes p = make(RUNNER_INVOKE, 0, 3, "x", 1);
     assert_int_equal(runner_frames_take(&f, p, &out, &complete, &msg).code, STATUS_INVALID);
     assert_string_equal(msg.text, "packet continues frame 3, which was never started");
@@ -318,8 +318,8 @@ static void a_tail_without_a_head_is_refused(void **state)
 static void the_oldest_unfinished_frame_makes_room(void **state)
 {
     (void)state;
-    struct runner_frames f = {0};
-    struct runner_frame out = {0};
+    struct runner_frames f = {};
+    struct runner_frame out = {};
     uint8_t begin = RUNNER_FLAG_FIRST | RUNNER_FLAG_MORE;
     for (uint64_t id = 0; id <= RUNNER_FRAMES_OPEN_MAX; id++) {
         assert_false(take(&f, make(RUNNER_INVOKE, begin, id, "a", 1), &out));
@@ -341,8 +341,8 @@ static void unfinished_frames_share_the_bytes_of_one(void **state)
 {
     (void)state;
     static const uint8_t block[RUNNER_PACKET_DATA_MAX];
-    struct runner_frames f = {0};
-    struct runner_frame out = {0};
+    struct runner_frames f = {};
+    struct runner_frame out = {};
     for (uint64_t id = 0; id < RUNNER_FRAMES_OPEN_MAX; id++) {
         uint8_t flags = RUNNER_FLAG_FIRST | RUNNER_FLAG_MORE;
         for (size_t size = 0; size < RUNNER_FRAME_BYTES_MAX; size += sizeof block) {
@@ -367,8 +367,8 @@ static void unfinished_frames_share_the_bytes_of_one(void **state)
 static void an_unfinished_frame_can_be_dropped(void **state)
 {
     (void)state;
-    struct runner_frames f = {0};
-    struct runner_frame out = {0};
+    struct runner_frames f = {};
+    struct runner_frame out = {};
     uint8_t begin = RUNNER_FLAG_FIRST | RUNNER_FLAG_MORE;
     assert_false(take(&f, make(RUNNER_INVOKE, begin, 9, "a", 1), &out));
     assert_false(runner_frames_drop(&f, RUNNER_RESULT, 9));
@@ -381,8 +381,8 @@ static void an_unfinished_frame_can_be_dropped(void **state)
 static void out_of_memory_drops_the_frame_and_no_other(void **state)
 {
     (void)state;
-    struct runner_frames f = {0};
-    struct runner_frame out = {0};
+    struct runner_frames f = {};
+    struct runner_frame out = {};
     uint8_t begin = RUNNER_FLAG_FIRST | RUNNER_FLAG_MORE;
     assert_false(take(&f, make(RUNNER_INVOKE, begin, 1, "a", 1), &out));
     bool complete = false;

@@ -100,9 +100,9 @@ static inline int setup(void **state)
 static inline int teardown(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     struct state s;
-    struct catalog copy = {0};
+    struct catalog copy = {};
     assert_true(status_is_ok(catalog_export(&catalog, &a, &s)));
     assert_true(status_is_ok(catalog_import(&copy, &s, &said)));
     assert_int_equal(catalog_digest(&copy), catalog_digest(&catalog));

@@ -473,7 +473,7 @@ static void a_restore_keeps_token_users(void **state)
                                   .short_name = "",
                                   .reviewed_by = ""};
     const struct state backup = {.api_tokens = &old, .api_tokens_count = 1};
-    assert_true(status_is_ok(catalog_restore(&catalog, &backup, &(struct command){0}, NULL)));
+    assert_true(status_is_ok(catalog_restore(&catalog, &backup, &(struct command){}, NULL)));
     IS(OK, fresh_token("olga", "ci", "a"));
     assert_string_equal(token_scope("token.a.ci"), "a");
 }
@@ -514,7 +514,7 @@ static void a_token_that_a_restore_left_out_has_one_successor(void **state)
     const struct state backup = {.api_tokens = old, .api_tokens_count = 3};
     IS(OK, AS("", CLUSTER_VERSION, cluster_version, .version = VERSION_LATEST));
     IS(OK, fresh_token("olga", "early", "a"));
-    assert_true(status_is_ok(catalog_restore(&catalog, &backup, &(struct command){0}, NULL)));
+    assert_true(status_is_ok(catalog_restore(&catalog, &backup, &(struct command){}, NULL)));
     assert_int_equal(access_token_find(&catalog.access, "token.early")->since_ms, 5);
     IS(OK, fresh_token("olga", "ci", "a"));
     assert_int_equal(ci_since_ms(), 5);

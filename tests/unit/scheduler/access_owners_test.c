@@ -154,11 +154,11 @@ static void a_backup_keeps_the_switches(void **state)
     (void)state;
     upgrade();
     IS(OK, set("olga", "yes", "yes"));
-    struct arena arena = {0};
-    struct state s = {0};
-    struct catalog restored = {0};
+    struct arena arena = {};
+    struct state s = {};
+    struct catalog restored = {};
     IS(OK, access_export(&catalog.access, &arena, &s).code);
-    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){0}, NULL)));
+    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){}, NULL)));
     assert_true(access_is_private(&restored.access, &space));
     assert_true(access_namespace_find(&restored.access, "a")->gvisor);
     assert_false(access_namespace_find(&restored.access, "ab")->is_private);

@@ -703,7 +703,7 @@ static bool step_wait(void)
 
 static bool step_restore_snapshot(void)
 {
-    struct buffer snapshot = {0};
+    struct buffer snapshot = {};
     world_snapshot(follower, &snapshot);
     HOLDS(status_is_ok(
         core_restore(follower->core, follower->now, bytes_of(snapshot.data, snapshot.size), NULL)));
@@ -811,7 +811,7 @@ static void check(void)
 
 static void sequence_begin(void)
 {
-    const struct core_config config = {0};
+    const struct core_config config = {};
     leader = world_new(&config);
     follower = world_new(&config);
     leader->hold = true; /* What the leader proposes by itself would not reach the follower. */
@@ -868,7 +868,7 @@ static void rights_and_contents_follow_the_model(void **state)
         {step_wait, 3},
         {step_restore_snapshot, 2},
     };
-    unsigned weights = 0, taken[COUNT(steps)] = {0};
+    unsigned weights = 0, taken[COUNT(steps)] = {};
     for (size_t i = 0; i < COUNT(steps); i++) {
         weights += steps[i].weight;
     }

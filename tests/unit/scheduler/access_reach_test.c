@@ -130,8 +130,7 @@ static bool step_create_token(void)
 static bool step_login(void)
 {
     m.in_group = draw(2) == 0;
-    HOLDS(login(w, "sue", "", m.in_group ? "vault-team" : "other", (struct digest){{0}}) ==
-          STATUS_OK);
+    HOLDS(login(w, "sue", "", m.in_group ? "vault-team" : "other", (struct digest){}) == STATUS_OK);
     return true;
 }
 
@@ -185,7 +184,7 @@ static void whoever_reaches_a_namespace_is_listed(void **state)
     static bool (*const steps[])(void) = {
         step_grant,  step_grant,  step_revoke, step_deploy,    step_create_token, step_login,
         step_stream, step_stream, step_domain, step_directory, step_wait};
-    unsigned taken[COUNT(steps)] = {0};
+    unsigned taken[COUNT(steps)] = {};
     for (sequence = 0; sequence < SEQUENCES; sequence++) {
         (void)setup_rights(state);
         w = *state;

@@ -110,9 +110,9 @@ static void a_revocation_ends_all_values(void **state)
 static void a_snapshot_with_an_older_value_of_no_token_is_refused(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     struct state s;
-    struct catalog copy = {0};
+    struct catalog copy = {};
     IS(OK, rotate("olga", 1, MINUTE_MS));
     assert_true(status_is_ok(catalog_export(&catalog, &a, &s)));
     s.api_tokens[1].scope = "ab";

@@ -269,8 +269,8 @@ static void wire_send(void *data, uint64_t peer, const struct message *m)
         wire.send(data, peer, m);
         return;
     }
-    struct buffer encoded = {0};
-    struct arena a = {0};
+    struct buffer encoded = {};
+    struct arena a = {};
     struct message back;
     assert_int_equal(message_encode(m, &encoded).code, STATUS_OK);
     assert_int_equal(message_decode(bytes_of(encoded.data, encoded.size), &a, &back, NULL).code,
@@ -284,8 +284,8 @@ static void wire_send(void *data, uint64_t peer, const struct message *m)
 /* A scheduler with the same catalog connects. */
 static struct world *follower_connect(struct world *w)
 {
-    struct buffer state = {0};
-    struct world *f = world_new(&(struct core_config){0});
+    struct buffer state = {};
+    struct world *f = world_new(&(struct core_config){});
     f->now = w->now;
     world_snapshot(w, &state);
     assert_int_equal(core_restore(f->core, f->now, bytes_of(state.data, state.size), NULL).code,
@@ -431,7 +431,7 @@ static void a_restarted_scheduler_has_what_it_saved_without_error_texts(void **s
     }
     world_run(w, 1000);
     usage_flush(w->core, w->now);
-    struct buffer saved = {0};
+    struct buffer saved = {};
     bool more = true;
     for (unsigned slices = 0; more; slices++) {
         assert_in_range(slices, 0, 5);
@@ -468,7 +468,7 @@ static void a_namespace_with_large_series_loses_only_its_own_buckets(void **stat
     for (step.number = 0; step.number < SERIES_STEPS_MAX; step.number++) {
         series_put(series_of(w, "busy/first"), &step);
     }
-    struct buffer large = {0}, saved = {0};
+    struct buffer large = {}, saved = {};
     assert_true(
         status_is_ok(series_encode(series_of(w, "busy/first"), SERIES_WITH_BUCKETS, &large)));
     char last[32];

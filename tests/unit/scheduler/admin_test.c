@@ -132,7 +132,7 @@ static void rollbacks_that_name_no_single_revision_are_refused(void **state)
 static void a_proposal_ends_with_the_outcome_of_its_apply(void **state)
 {
     struct world *w = *state;
-    struct outcome_seen seen = {0};
+    struct outcome_seen seen = {};
     core_submit(w->core, w->now, &admit_n5, on_done, &seen);
     assert_int_equal(seen.count, 0);
     world_commit(w);
@@ -150,7 +150,7 @@ static void a_proposal_ends_with_the_outcome_of_its_apply(void **state)
 static void a_proposal_is_stamped_with_the_time(void **state)
 {
     struct world *w = *state;
-    struct outcome_seen seen = {0};
+    struct outcome_seen seen = {};
     w->now.unix_ms += 12345;
     core_submit(w->core, w->now, &admit_n5, on_done, &seen);
     world_commit(w);
@@ -161,7 +161,7 @@ static void a_proposal_is_stamped_with_the_time(void **state)
 static void a_token_lasts_though_a_clock_was_ahead(void **state)
 {
     struct world *w = *state;
-    struct outcome_seen seen = {0};
+    struct outcome_seen seen = {};
     w->now.unix_ms += 7200000;
     core_submit(w->core, w->now, &admit_n5, on_done, &seen);
     world_commit(w);
@@ -183,7 +183,7 @@ static void a_token_lasts_though_a_clock_was_ahead(void **state)
 static void a_follower_refuses_proposals_at_once(void **state)
 {
     struct world *w = *state;
-    struct outcome_seen seen = {0};
+    struct outcome_seen seen = {};
     core_submit(w->core, w->now, &admit_n5, on_done, &seen);
     assert_int_equal(seen.count, 1);
     assert_int_equal(seen.code, STATUS_NOT_LEADER);
@@ -192,7 +192,7 @@ static void a_follower_refuses_proposals_at_once(void **state)
 static void a_proposal_that_cannot_be_made_ends_at_once(void **state)
 {
     struct world *w = *state;
-    struct outcome_seen seen = {0};
+    struct outcome_seen seen = {};
     w->propose_code = STATUS_LIMIT;
     core_submit(w->core, w->now, &admit_n5, on_done, &seen);
     assert_int_equal(seen.count, 1);
@@ -202,7 +202,7 @@ static void a_proposal_that_cannot_be_made_ends_at_once(void **state)
 static void proposals_over_the_limit_are_refused(void **state)
 {
     struct world *w = *state;
-    struct outcome_seen seen = {0};
+    struct outcome_seen seen = {};
     w->hold = true;
     for (unsigned n = 0; n < CORE_PENDING_MAX; n++) {
         core_submit(w->core, w->now, &admit_n5, on_done, &seen);
@@ -229,7 +229,7 @@ static void a_proposal_whose_fate_is_not_known_says_so(void **state)
 static void an_outcome_that_was_not_kept_is_unknown(void **state)
 {
     struct world *w = *state;
-    struct outcome_seen seen = {0};
+    struct outcome_seen seen = {};
     w->hold = true;
     core_submit(w->core, w->now, &admit_n5, on_done, &seen);
     core_proposed(w->core, w->now, w->pending[0].ticket, status_ok(), w->index + 500);
@@ -676,9 +676,9 @@ static void what_repeats_is_one_entry_of_the_journal(void **state)
 static void a_state_goes_to_another_core_and_its_functions_run_there(void **state)
 {
     struct world *w = *state;
-    struct buffer whole = {0};
+    struct buffer whole = {};
     world_snapshot(w, &whole);
-    const struct core_config config = {0};
+    const struct core_config config = {};
     struct world *other = world_new(&config);
     const struct bytes bytes = bytes_of(whole.data, whole.size);
     assert_int_equal(core_restore(other->core, other->now, bytes, NULL).code, STATUS_OK);
@@ -701,7 +701,7 @@ static void a_bad_state_leaves_an_empty_core(void **state)
     struct state_node node = {.name = "Not A Name"};
     const struct state bad = {.nodes = &node, .nodes_count = 1};
     struct errmsg msg = {.text = ""};
-    struct buffer frame = {0}, whole = {0};
+    struct buffer frame = {}, whole = {};
     assert_int_equal(state_encode(&bad, &frame).code, STATUS_OK);
     const uint32_t size = htole32((uint32_t)frame.size);
     assert_int_equal(buffer_append(&whole, &size, sizeof size).code, STATUS_OK);

@@ -335,7 +335,7 @@ static void only_the_alerts_of_functions_are_series_by_function(void **state)
 {
     static const char expected[] = "start_fails/g ";
     struct world *w = *state;
-    struct buffer series = {0};
+    struct buffer series = {};
     lose_n2(w);
     w->spec.scale_min = 1;
     world_deploy(w, "g", 2);

@@ -30,7 +30,7 @@ static void fill(struct table *t, unsigned count, unsigned gap)
 
 static uint32_t pages_of(unsigned count)
 {
-    struct table t = {0};
+    struct table t = {};
     fill(&t, count, 0);
     uint32_t pages = table_pages(&t);
     assert_int_equal(t.full, pages > 0);
@@ -49,7 +49,7 @@ static void a_row_that_stays_is_on_one_page_while_others_go(void **state)
 {
     (void)state;
     enum { GAP = 7 };
-    unsigned seen[ROWS] = {0};
+    unsigned seen[ROWS] = {};
     const uint32_t pages = pages_of(ROWS);
     assert_true(pages > 1);
     for (uint32_t page = 0; page < pages; page++) {
@@ -92,7 +92,7 @@ static void a_row_takes_any_number_of_fields(void **state)
     (void)state;
     static const size_t widths[] = {1, 500, 3, 81, 81, 82};
     enum { COUNT = sizeof widths / sizeof widths[0] };
-    struct table t = {0};
+    struct table t = {};
     for (size_t row = 0; row < COUNT; row++) {
         row_begin(&t);
         for (size_t i = 0; i < widths[row]; i++) {

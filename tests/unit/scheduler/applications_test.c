@@ -450,7 +450,7 @@ static void the_sides_differ_in_an_unchanged_function_that_calls_a_changed_one(v
     only_price_changes(a);
     deploy(a, 3, 2, true);
     const uint64_t key = release_key(catalog_canary(function_of(a, PRICE)));
-    const struct release_tag canary = {key, true}, old = {key, false}, before = {0};
+    const struct release_tag canary = {key, true}, old = {key, false}, before = {};
     assert_true(release_trees_differ(a->world->core, function_of(a, 1), old, canary));
     assert_true(release_trees_differ(a->world->core, function_of(a, 1), before, canary));
     assert_false(release_trees_differ(a->world->core, function_of(a, 1), before, old));
@@ -646,7 +646,7 @@ static void a_snapshot_keeps_a_release_that_is_ending(void **state)
 {
     struct app *a = *state;
     struct world *w = a->world;
-    struct buffer saved = {0};
+    struct buffer saved = {};
     a->work_ms = 1000;
     deploy(a, 2, 2, true);
     run(a, 2000);

@@ -275,7 +275,7 @@ static void the_setting_changes_only_in_an_empty_cluster(void **state)
  * architecture; NULL: the restore was refused. */
 static const struct architecture *restored_into(const struct world *w, const char *value)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct state backup;
     struct catalog c = {.cluster_version = VERSION_LATEST};
     const struct command setting = {
@@ -284,7 +284,7 @@ static const struct architecture *restored_into(const struct world *w, const cha
         .command_setting = {.key = ARCHITECTURE_SETTING, .value = value}};
     assert_int_equal(catalog_apply(&c, 1, &setting, NULL).code, STATUS_OK);
     assert_int_equal(catalog_export(core_catalog(w->core), &a, &backup).code, STATUS_OK);
-    const struct status s = catalog_restore(&c, &backup, &(struct command){0}, NULL);
+    const struct status s = catalog_restore(&c, &backup, &(struct command){}, NULL);
     assert_true(status_is_ok(s) || s.code == STATUS_CONFLICT);
     const struct architecture *result = status_is_ok(s) ? cluster_architecture_get(&c) : NULL;
     catalog_close(&c);

@@ -57,7 +57,7 @@ static void proposal_fails(struct world *w, enum status_code code)
 static void nothing_is_recorded_before_version_5(void **state)
 {
     (void)world_teardown(state);
-    struct world *w = *state = world_new_empty(&(struct core_config){0});
+    struct world *w = *state = world_new_empty(&(struct core_config){});
     world_deploy(w, "f", 1);
     assert_int_equal(chain(w)->number, 0);
     world_raise(w, VERSION_5);
@@ -116,7 +116,7 @@ static void only_these_texts_of_commands_reach_a_record(void **state)
         "id",    "package",    "subject",  "strength",   "host",         "function",
         "saved", "saved_name", "saved_by", "saved_from", "subdirectory", "evict_space",
         "lease", "revision",   "ports"};
-    struct arena a = {0};
+    struct arena a = {};
     struct catalog c = {.cluster_version = VERSION_5};
     (void)state;
     for (int type = COMMAND_NONE + 1; type < COMMAND_TYPE_COUNT_; type++) {
@@ -156,7 +156,7 @@ static void only_these_texts_of_commands_reach_a_record(void **state)
 static void no_hash_of_a_token_reaches_a_record(void **state)
 {
     struct world *w = *state;
-    struct arena a = {0};
+    struct arena a = {};
     const struct command token = value_command(&a, COMMAND_API_TOKEN_PUT);
     char hash[DIGEST_STRING_BYTES];
     hex_format(bytes_of(token.command_api_token_put.hash.v, 4), hash);
@@ -330,7 +330,7 @@ static void nothing_is_lost_beyond_the_table_of_counts(void **state)
     }
     uint64_t sums = 0, total = 0;
     for (size_t count = 1; count > 0; sums += count) {
-        struct arena a = {0};
+        struct arena a = {};
         struct audit_entry *entries;
         count = audit_counts_take(w->core, &a, &entries);
         for (size_t i = 0; i < count; i++) {
@@ -345,7 +345,7 @@ static void nothing_is_lost_beyond_the_table_of_counts(void **state)
 static void a_note_that_is_not_committed_goes_to_the_next_leader(void **state)
 {
     struct world *w = *state;
-    struct arena a = {0};
+    struct arena a = {};
     struct audit_entry *entries;
     audit_note(w->core, w->now, "user/user1", "cluster.transfer", "s2", STATUS_OK);
     world_follow(w, "s2:1");
@@ -508,7 +508,7 @@ static void the_tokens_of_a_namespace_share_its_counts(void **state)
     audit_count(w->core, "user/user2", "call", "f", STATUS_OK);
     size_t tokens = 0, others = 0;
     for (size_t count = 1; count > 0;) {
-        struct arena a = {0};
+        struct arena a = {};
         struct audit_entry *e;
         count = audit_counts_take(w->core, &a, &e);
         for (size_t i = 0; i < count; i++) {
@@ -574,7 +574,7 @@ static void growth_that_fills_the_disk_in_a_week_raises_an_alert(void **state)
 static void a_count_keeps_its_start_across_a_leader_change(void **state)
 {
     struct world *w = *state;
-    struct arena a = {0};
+    struct arena a = {};
     struct audit_entry *entries;
     audit_count(w->core, "user/user1", "call", "f", STATUS_OK);
     world_tick(w, 10);
@@ -630,7 +630,7 @@ static void the_state_holds_no_more_than_its_limit(void **state)
 static void a_snapshot_brings_the_chain_and_refuses_a_changed_record(void **state)
 {
     struct world *w = *state;
-    struct buffer snapshot = {0};
+    struct buffer snapshot = {};
     fill(w, AUDIT_SEGMENT_BYTES);
     uint64_t digest = catalog_digest(core_catalog(w->core));
     world_snapshot(w, &snapshot);

@@ -111,7 +111,7 @@ static struct world *with_hold_sent(void **state, bool deploys_meanwhile)
                  &(struct message){.type = MESSAGE_HEARTBEAT,
                                    .heartbeat = {.volumes = &volumes, .volumes_count = 1}});
     world_run(w, 500);
-    agent_reports(w, held_report(w, (struct id128){0}));
+    agent_reports(w, held_report(w, (struct id128){}));
     if (strstr(w->text, "a1 invoke") == NULL) {
         fail_msg("the hold was not sent: %s", w->text);
     }
@@ -139,7 +139,7 @@ static void a_hold_that_starts_after_a_deploy_names_the_new_revision(void **stat
 static void a_start_that_only_a_registration_tells_is_recorded(void **state)
 {
     struct world *w = with_hold_sent(state, true);
-    struct instance_report instance = held_report(w, (struct id128){0});
+    struct instance_report instance = held_report(w, (struct id128){});
     struct attempt_report attempt = {.invocation = invocation_n(w, 1),
                                      .attempt = 1,
                                      .attempt_term = WORLD_TERM,

@@ -18,7 +18,7 @@ static const struct warm_tier instance = {
 
 static struct idle_gaps gaps_of(unsigned count, uint64_t gap_us)
 {
-    struct idle_gaps g = {0};
+    struct idle_gaps g = {};
     while (count-- > 0) {
         idle_gaps_add(&g, gap_us);
     }
@@ -70,7 +70,7 @@ static void costs_follow_the_knob_and_the_callers(void **state)
 static void without_gaps_a_tier_stays_for_about_half_its_worth(void **state)
 {
     (void)state;
-    const struct idle_gaps none = {0};
+    const struct idle_gaps none = {};
     const struct warm_tier standby = {.start_us = 4000, .memory_bytes = MIB};
     assert_in_range(warm_tier_keep_us(&instance, &none), 170 * S, 250 * S);
     assert_in_range(warm_tier_keep_us(&standby, &none), 340 * S, 500 * S);

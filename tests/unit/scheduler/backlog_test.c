@@ -56,7 +56,7 @@ static size_t commit_once(struct world *w)
     struct pending_proposal *batch = mem_must(mem_dup(w->pending, count * sizeof *batch));
     w->pending_count = 0;
     for (size_t k = 0; k < count; k++) {
-        struct arena a = {0};
+        struct arena a = {};
         struct command cmd;
         const struct buffer *b = &batch[k].command;
         assert_int_equal(command_decode(bytes_of(b->data, b->size), &a, &cmd, NULL).code,

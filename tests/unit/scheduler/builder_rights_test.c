@@ -52,7 +52,7 @@ static struct world *held(void **state, enum builder_kind kind)
     world_deploy(w, builder_name(kind), 1);
     user_spawn(w, 1, 7, &(struct spawn){.function = builder_name(kind), .hold = HOLD_EXEC});
     world_run(w, 100);
-    report(w, builder_name(kind), (struct id128){0});
+    report(w, builder_name(kind), (struct id128){});
     report(w, builder_name(kind), invocation_n(w, 1));
     return w;
 }

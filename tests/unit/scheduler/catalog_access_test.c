@@ -85,7 +85,7 @@ static void have_version(struct fixture *f, uint32_t version)
 /* Compares all revocations, as agents and links get them. */
 static void expect_revoked(const struct fixture *f, const char *expected)
 {
-    struct arena a = {0};
+    struct arena a = {};
     char text[1024] = "";
     size_t used = 0, count;
     const char **texts = revoked_list(&f->catalog, &a, &count);

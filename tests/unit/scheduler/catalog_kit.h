@@ -48,7 +48,7 @@ static inline struct status apply(struct fixture *f, struct command cmd)
 static inline void refused(struct fixture *f, struct command cmd, enum status_code code,
                            const char *text)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct state before, after;
     assert_int_equal(catalog_export(&f->catalog, &a, &before).code, STATUS_OK);
     uint64_t index = f->catalog.index, time_ms = f->catalog.time_ms,

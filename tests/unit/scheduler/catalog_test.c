@@ -277,7 +277,7 @@ static void a_job_has_the_size_that_version_1_gave_it(void **state)
                                                     .schedule = "",
                                                     .priority = 5,
                                                     .deadline_at_ms = 9000}};
-    struct arena a = {0};
+    struct arena a = {};
     struct state_job job;
     APPLY(f, deploy);
     APPLY(f, spawn);
@@ -321,7 +321,7 @@ static void empty_settings_of_older_snapshots_are_left_out(void **state)
                                 .time_ms = f->catalog.time_ms,
                                 .settings = settings,
                                 .settings_count = 2};
-    struct catalog copy = {0};
+    struct catalog copy = {};
     assert_int_equal(catalog_import(&copy, &older, &f->msg).code, STATUS_OK);
     assert_int_equal(catalog_digest(&copy), catalog_digest(&f->catalog));
     catalog_close(&copy);
@@ -366,10 +366,10 @@ static void what_is_exported_imports_to_the_same_digest(void **state)
 {
     struct fixture *f = *state;
     populate(f);
-    struct arena a = {0};
+    struct arena a = {};
     struct state s;
     assert_int_equal(catalog_export(&f->catalog, &a, &s).code, STATUS_OK);
-    struct catalog copy = {0};
+    struct catalog copy = {};
     assert_int_equal(catalog_import(&copy, &s, &f->msg).code, STATUS_OK);
     assert_int_equal(catalog_digest(&copy), catalog_digest(&f->catalog));
     assert_int_equal(copy.index, f->catalog.index);
@@ -391,9 +391,9 @@ static void a_function_and_a_namespace_of_one_name_keep_their_schedules_apart(vo
     jobs_fired(&f->catalog.jobs, "a", "b", 1);
     jobs_fired(&f->catalog.jobs, "a/b", "c", 2);
     jobs_schedules_keep(&f->catalog.jobs, "a", NULL);
-    struct arena a = {0};
+    struct arena a = {};
     struct state s;
-    struct catalog copy = {0};
+    struct catalog copy = {};
     assert_int_equal(catalog_export(&f->catalog, &a, &s).code, STATUS_OK);
     assert_int_equal(s.schedules_count, 1);
     assert_string_equal(s.schedules[0].function, "a/b");
@@ -448,17 +448,17 @@ static void corrupt(struct fixture *f, void (*change)(struct state *s, const cha
     char text[CATALOG_TEXT_BYTES_MAX + 1];
     memset(text, 'X', sizeof text - 1);
     text[sizeof text - 1] = '\0';
-    struct arena a = {0};
+    struct arena a = {};
     struct state s;
     assert_int_equal(catalog_export(&f->catalog, &a, &s).code, STATUS_OK);
     change(&s, text);
-    struct catalog copy = {0};
+    struct catalog copy = {};
     struct errmsg msg = {.text = ""};
     assert_int_equal(catalog_import(&copy, &s, &msg).code, STATUS_CORRUPT);
     if (strstr(msg.text, expected) == NULL) {
         fail_msg("\"%s\" does not hold \"%s\"", msg.text, expected);
     }
-    struct catalog empty = {0};
+    struct catalog empty = {};
     assert_int_equal(catalog_digest(&copy), catalog_digest(&empty));
     arena_close(&a);
 }

@@ -158,7 +158,7 @@ static void a_deleted_file_is_noticed_within_an_hour(void **state)
 
 static void a_damaged_chunk_comes_from_any_member(void **state)
 {
-    struct buffer data = {0};
+    struct buffer data = {};
     (void)state;
     assert_true(complete_after(0));
     assert_int_equal(truncate(f.path, 1), 0);
@@ -213,7 +213,7 @@ static void without_space_only_chunk_lists_are_stored(void **state)
 /* Reading a directory gives an I/O error. */
 static void an_unreadable_chunk_is_fetched_and_its_file_stays(void **state)
 {
-    struct buffer data = {0};
+    struct buffer data = {};
     (void)state;
     assert_true(unlink(f.path) == 0 && mkdir(f.path, 0700) == 0);
     assert_true(complete_after(0));

@@ -288,7 +288,7 @@ static struct digest stored(struct fixture *f, struct bytes data)
 
 static struct digest list_stored(struct fixture *f, struct image_map m)
 {
-    struct buffer list = {0};
+    struct buffer list = {};
     assert_int_equal(image_map_list(&m, 0, &list).code, STATUS_OK);
     const struct digest d = stored(f, bytes_of(list.data, list.size));
     buffer_close(&list);
@@ -407,7 +407,7 @@ static void the_text_that_names_a_layer_is_no_image_with_its_digest(void **state
 {
     struct fixture *f = *state;
     struct both_forms *b = both_forms_new(f);
-    struct buffer text = {0};
+    struct buffer text = {};
     struct digest name;
     name_by_lists(f, b);
     assert_int_equal(buffer_append(&text, "skep layer 1\n", 13).code, STATUS_OK);

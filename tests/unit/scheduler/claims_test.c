@@ -48,7 +48,7 @@ static int setup(void **state)
     struct claims *w = mem_must(mem_zalloc(1, sizeof *w));
     const struct core_env env = {
         .data = w, .send = on_send, .propose = on_propose, .random = on_random};
-    const struct core_config config = {0};
+    const struct core_config config = {};
     w->core = core_new(&env, &config);
     w->now = (struct core_time){.mono_us = 1000000, .unix_ms = 1700000000000};
     core_role(w->core, w->now, true, TERM, "s1", "a:1");

@@ -109,7 +109,7 @@ static void without_nodes_that_tell_a_clock_is_followed_after_a_while(void **sta
 static struct world *just_restarted(void **state, uint64_t ahead_ms)
 {
     struct world *old = *state;
-    struct buffer snapshot = {0};
+    struct buffer snapshot = {};
     const struct core_time now = old->now;
     const uint64_t index = old->index;
     world_snapshot(old, &snapshot);
@@ -522,7 +522,7 @@ static void a_restore_takes_back_the_unconfirmed_clock_of_its_backup(void **stat
 {
     struct world *w = restarted(state, JUMP_MS);
     token(w);
-    struct arena a = {0};
+    struct arena a = {};
     struct state backup;
     struct catalog c = {.cluster_version = VERSION_LATEST};
     const struct command cmd = {.by = "", .command_restore = {.kind = RESTORE_SAME_CA}};

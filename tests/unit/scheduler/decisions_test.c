@@ -235,7 +235,7 @@ static void a_late_event_does_not_reach_the_next_namespace(void **state)
 static void a_raft_snapshot_may_hide_a_change_of_hands(void **state)
 {
     struct world *w = *state;
-    struct buffer snapshot = {0};
+    struct buffer snapshot = {};
     events_add(w, "f", 1);
     world_follow(w, "127.0.0.1:2");
     world_snapshot(w, &snapshot);

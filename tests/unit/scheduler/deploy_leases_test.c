@@ -202,7 +202,7 @@ static void a_long_queue_goes_in_batches_and_takes_no_spawns(void **state)
 static void a_new_leader_begins_a_full_period_from_a_snapshot(void **state)
 {
     (void)state;
-    struct buffer snapshot = {0};
+    struct buffer snapshot = {};
     assert_int_equal(secret_put("a/key", "run"), STATUS_OK);
     deploy("a/g", "run");
     assert_int_equal(deploy_as("a/detached", "second", true), STATUS_OK);

@@ -129,7 +129,7 @@ static void expect_extended(const char *ceiling, const char *expected)
     const struct function_spec spec = {.egress = own, .egress_count = 2};
     const struct setting_egress added = {.rules = {"10.0.0.5/32:5432/tcp", "10.0.0.5/32:6379/tcp"},
                                          .count = 2};
-    struct buffer value = {0};
+    struct buffer value = {};
     assert_int_equal(
         egress_ceiling_extend(&(struct egress_ceiling){.value = ceiling}, &spec, &added, &value),
         expected != NULL);

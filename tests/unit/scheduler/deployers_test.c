@@ -136,9 +136,9 @@ static void an_upgrade_ties_the_calls_to_their_deployer(void **state)
 static void a_restore_of_data_opens_no_private_namespace(void **state)
 {
     struct world *w = *state;
-    struct arena a = {0};
+    struct arena a = {};
     struct state saved;
-    struct catalog next = {0};
+    struct catalog next = {};
     struct access_binding *b, *after;
     (void)deploy_as(w, "olga", 0);
     OK(catalog_export(core_catalog(w->core), &a, &saved).code);

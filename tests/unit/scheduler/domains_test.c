@@ -230,7 +230,7 @@ static void all_domains_arrive_in_pages_up_to_the_limit(void **state)
 static void the_domain_of_a_web_yaml_becomes_the_setting_by_a_restore(void **state)
 {
     struct world *w = *state;
-    struct arena a = {0};
+    struct arena a = {};
     struct state s;
     struct catalog restored = {.cluster_version = VERSION_LATEST};
     const struct command cmd = {.by = "", .command_restore = {.kind = RESTORE_OTHER_CA}};
@@ -247,9 +247,9 @@ static void the_domain_of_a_web_yaml_becomes_the_setting_by_a_restore(void **sta
 static void domains_survive_a_snapshot_and_a_restore(void **state)
 {
     struct world *w = *state;
-    struct arena a = {0};
+    struct arena a = {};
     struct state s;
-    struct catalog copy = {0}, restored = {.cluster_version = VERSION_LATEST};
+    struct catalog copy = {}, restored = {.cluster_version = VERSION_LATEST};
     const uint64_t before = catalog_digest(core_catalog(w->core));
     assert_int_equal(put(w, "a.test", "shop", "chain", 5), STATUS_OK);
     assert_int_equal(put(w, "a.test", "shop", "", 0), STATUS_OK);
@@ -257,7 +257,7 @@ static void domains_survive_a_snapshot_and_a_restore(void **state)
     assert_int_equal(catalog_export(core_catalog(w->core), &a, &s).code, STATUS_OK);
     assert_int_equal(catalog_import(&copy, &s, NULL).code, STATUS_OK);
     assert_int_equal(catalog_digest(&copy), catalog_digest(core_catalog(w->core)));
-    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){0}, NULL)));
+    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){}, NULL)));
     assert_string_equal(domains_find(&copy, "a.test")->record.certificate, "chain");
     assert_string_equal(domains_find(&restored, "a.test")->record.key, "key");
     catalog_close(&copy);

@@ -303,9 +303,9 @@ static void a_snapshot_holds_every_invocation(void **state)
     s = payload("late");
     s.delay_ms = 100000;
     user_spawn(w, 1, 3, &s);
-    struct buffer whole = {0};
+    struct buffer whole = {};
     world_snapshot(w, &whole);
-    const struct core_config config = {0};
+    const struct core_config config = {};
     struct world *other = world_new(&config);
     const struct bytes bytes = bytes_of(whole.data, whole.size);
     assert_int_equal(core_restore(other->core, other->now, bytes, NULL).code, STATUS_OK);
@@ -330,9 +330,9 @@ static void a_snapshot_keeps_the_order_of_the_queue(void **state)
     user_on_invocation(w, 3, "invocation.cancel", 1);
     user_on_invocation(w, 4, "dead.purge", 1);
     spawn(w, 5, "second");
-    struct buffer whole = {0};
+    struct buffer whole = {};
     world_snapshot(w, &whole);
-    const struct core_config config = {0};
+    const struct core_config config = {};
     struct world *other = world_new(&config);
     const struct bytes bytes = bytes_of(whole.data, whole.size);
     assert_int_equal(core_restore(other->core, other->now, bytes, NULL).code, STATUS_OK);
@@ -352,7 +352,7 @@ static void what_changes_while_a_snapshot_is_pinned_is_not_in_it(void **state)
 {
     struct world *w = warm(state);
     spawn(w, 1, "x");
-    struct buffer before = {0};
+    struct buffer before = {};
     world_snapshot(w, &before);
     struct core_pin *pin = core_pin(w->core);
     assert_non_null(pin);
@@ -361,7 +361,7 @@ static void what_changes_while_a_snapshot_is_pinned_is_not_in_it(void **state)
     spawn(w, 2, "more");
     user_on_invocation(w, 3, "dead.purge", 2);
     core_check(w->core);
-    struct parts parts = {0};
+    struct parts parts = {};
     assert_int_equal(core_pin_encode(pin, &parts).code, STATUS_OK);
     core_unpin(w->core, pin);
     assert_int_equal(parts.count, 1);

@@ -205,7 +205,7 @@ static void a_follower_takes_a_stop_and_commits_it_when_it_leads(void **state)
     assert_int_equal(begin(w, 1, "x", NULL), STATUS_OK);
     world_follow(w, "");
     assert_int_equal(
-        exercise_runs_take_stop(w->core, w->now, 1, (struct id128){0}, &of_cluster, &msg).code,
+        exercise_runs_take_stop(w->core, w->now, 1, (struct id128){}, &of_cluster, &msg).code,
         STATUS_OK);
     said("stopped exercise x");
     assert_true(of_cluster);
@@ -433,7 +433,7 @@ static void a_snapshot_keeps_a_run_and_a_backup_abandons_it(void **state)
     struct world *w = *state;
     assert_int_equal(begin(w, 1, "x", NULL), STATUS_OK);
     assert_int_equal(step(w, 1, "node.drain", 1000), STATUS_OK);
-    struct buffer bytes = {0};
+    struct buffer bytes = {};
     world_snapshot(w, &bytes);
     void *other;
     (void)world_setup(&other);
@@ -443,11 +443,11 @@ static void a_snapshot_keeps_a_run_and_a_backup_abandons_it(void **state)
     assert_int_equal(catalog_digest(catalog(copy)), catalog_digest(catalog(w)));
     assert_int_equal(verdict_of(copy, 1), EXERCISE_RUNNING);
     assert_int_not_equal(catalog_node_find(catalog(copy), "n1")->until_ms, 0);
-    struct arena arena = {0};
+    struct arena arena = {};
     struct state all;
-    struct catalog restored = {0};
+    struct catalog restored = {};
     assert_int_equal(catalog_export(catalog(w), &arena, &all).code, STATUS_OK);
-    assert_true(status_is_ok(catalog_restore(&restored, &all, &(struct command){0}, NULL)));
+    assert_true(status_is_ok(catalog_restore(&restored, &all, &(struct command){}, NULL)));
     assert_int_equal(exercise_of_run(&restored, RUN(1))->verdict, EXERCISE_ABANDONED);
     struct text bad = {"n1"};
     all.exercises[0].targets = &bad;

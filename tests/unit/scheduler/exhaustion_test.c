@@ -75,7 +75,7 @@ static enum status_code spawn_check(struct world *w, uint64_t user, const char *
                                     uint64_t bytes)
 {
     const struct spawn s = {.function = function_of(space), .key = "", .payload_bytes = bytes};
-    return core_spawn_check(w->core, w->now, user, &s, &(struct core_storing){0}, &msg).code;
+    return core_spawn_check(w->core, w->now, user, &s, &(struct core_storing){}, &msg).code;
 }
 
 static enum status_code add_tenant(struct world *w, const char *space, unsigned n)
@@ -365,7 +365,7 @@ static void exhaust(struct world *w, const struct resource *r)
 /* The namespaces together may hold more than one limit, and a snapshot must still load. */
 static void snapshot_loads(struct world *w)
 {
-    struct buffer snapshot = {0};
+    struct buffer snapshot = {};
     void *other;
     (void)world_setup(&other);
     struct core *copy = ((struct world *)other)->core;

@@ -80,7 +80,7 @@ static void every_function_keeps_its_last_failures_however_many_others_have(void
     (void)state;
     enum { FUNCTIONS = 3 * FAILURES_SHARED_MAX / FAILURES_MAX };
     static struct failures all[FUNCTIONS + 1];
-    struct failure_shares shares = {0};
+    struct failure_shares shares = {};
     struct failure failure = {.message = "", .node = "", .trace_id = ""};
     for (size_t f = 0; f <= FUNCTIONS; f++) {
         for (failure.time_ms = 1; failure.time_ms <= FAILURES_MAX + 1; failure.time_ms++) {
@@ -135,7 +135,7 @@ static void a_failure_expires_also_on_a_follower(void **state)
 static void no_error_of_a_phi_function_is_kept(void **state)
 {
     struct world *w = *state;
-    struct arena a = {0};
+    struct arena a = {};
     unsigned quotes = 0;
     w->spec.data_class = "phi";
     world_deploy(w, "f", 4);
@@ -147,7 +147,7 @@ static void no_error_of_a_phi_function_is_kept(void **state)
     const struct command_finish end = {.attempt = 1,
                                        .code = STATUS_FAILED,
                                        .message = "a diagnosis",
-                                       .record = &(struct attempt_record){0},
+                                       .record = &(struct attempt_record){},
                                        .record_count = 1};
     attempt_records_add(&job, &a, &end, 1, &w->spec, (struct share_use){0, 0});
     assert_string_equal(job.records[0].message, "");
@@ -215,7 +215,7 @@ static void attempts_outlast_the_leader_and_go_with_their_invocation(void **stat
 static void only_the_last_attempts_are_kept(void **state)
 {
     struct world *w = *state;
-    struct arena a = {0};
+    struct arena a = {};
     struct state_job content;
     char error[1000] = "";
     memset(error, 'x', sizeof error - 1);
@@ -240,10 +240,10 @@ static void only_the_last_attempts_are_kept(void **state)
 static void a_large_backlog_keeps_only_its_last_attempts(void **state)
 {
     struct world *w = *state;
-    struct arena a = {0};
+    struct arena a = {};
     const uint64_t large = ATTEMPT_RECORDS_STATE_BYTES + 1;
     struct state_job own = {.records_count = 0}, other = own;
-    struct command_finish end = {.record = &(struct attempt_record){0}, .record_count = 1};
+    struct command_finish end = {.record = &(struct attempt_record){}, .record_count = 1};
     for (end.attempt = 1; end.attempt <= 3; end.attempt++) {
         attempt_records_add(&own, &a, &end, 1, &w->spec, (struct share_use){large, large});
         attempt_records_add(&other, &a, &end, 1, &w->spec, (struct share_use){1000, large});
@@ -271,7 +271,7 @@ static void deploy_by(struct world *w, const char *by, const char *name, unsigne
 static void deploys_and_rollbacks_name_their_user_also_after_a_restore(void **state)
 {
     struct world *w = *state;
-    struct buffer snapshot = {0};
+    struct buffer snapshot = {};
     deploy_by(w, "user/ada", "g", 1);
     deploy_by(w, "user/token.ci", "g", 2);
     deploy_by(w, "user/again", "g", 2);

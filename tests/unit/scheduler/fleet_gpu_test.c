@@ -369,7 +369,7 @@ static void the_rest_of_a_device_is_worth_its_best_filling(void **state)
 {
     (void)state;
     static struct gpu_mix mix;
-    struct tags tags = {0};
+    struct tags tags = {};
     struct gpu_prices prices;
     mix_note(&mix, &tags, (struct shape){.gpus = 1, .gpu_millis = 810}, 10);
     mix_note(&mix, &tags, (struct shape){.gpus = 1, .gpu_millis = 470}, 10);
@@ -390,7 +390,7 @@ static void the_mix_keeps_what_is_frequent_among_more_shapes_than_it_can_count(v
     (void)state;
     static struct gpu_mix mix;
     const struct shape frequent = {.gpus = 1, .gpu_millis = 1000, .cpu_millis = 1};
-    struct tags tags = {0};
+    struct tags tags = {};
     struct gpu_prices prices;
     for (uint32_t i = 0; i < 3 * GPU_MIX_SHAPES_MAX; i++) {
         mix_note(&mix, &tags,

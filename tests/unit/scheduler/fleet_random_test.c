@@ -218,7 +218,7 @@ struct crowds {
 
 static struct crowds crowds_of(const struct world *w, const struct function *f)
 {
-    struct crowds c = {{0}};
+    struct crowds c = {};
     for (size_t i = 0; f->spread < KEYS && i < w->scene->nodes; i++) {
         const char *value = w->nodes[i].values[f->spread];
         if (value != NULL) {
@@ -343,7 +343,7 @@ static void node_describe(struct world *w, struct node *n)
 
 static void node_add(struct world *w, struct node *n)
 {
-    *n = (struct node){0};
+    *n = (struct node){};
     const size_t number = draw(w, 1000);
     (void)snprintf(n->name, sizeof n->name, "%s%zu-%td",
                    one_in(w, 2) ? "n" : "a-long-common-prefix-", number, n - w->nodes);
@@ -461,7 +461,7 @@ static uint32_t devices_checked(const struct node *n, const struct function *f, 
 static void place(struct world *w, struct function *f)
 {
     const struct crowds crowds = crowds_of(w, f);
-    struct rank best_rank = {{0}};
+    struct rank best_rank = {};
     struct fleet_choice choice;
     const struct node *best = scan(w, f, &crowds, &best_rank);
     assert_int_equal(fleet_choose(w->fleet, f->group, w->now_us, &choice), best != NULL);

@@ -140,9 +140,9 @@ static struct port_user permanent(const char *function)
 static void ports_survive_a_snapshot_and_a_restore(void **state)
 {
     struct world *w = *state;
-    struct arena a = {0};
+    struct arena a = {};
     struct state s;
-    struct catalog copy = {0}, restored = {.cluster_version = VERSION_LATEST};
+    struct catalog copy = {}, restored = {.cluster_version = VERSION_LATEST};
     const struct port_range range = {8501, 10};
     uint32_t port = 0;
     deploy(w, "a");
@@ -153,7 +153,7 @@ static void ports_survive_a_snapshot_and_a_restore(void **state)
     assert_int_equal(catalog_digest(&copy), catalog_digest(core_catalog(w->core)));
     port_table_release(&copy.ports, permanent("b"), 1);
     assert_int_not_equal(catalog_digest(&copy), catalog_digest(core_catalog(w->core)));
-    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){0}, NULL)));
+    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){}, NULL)));
     assert_int_equal(port_table_find(&restored.ports, range, "b"), 8502);
     assert_true(
         status_is_ok(port_table_choose(&restored.ports, range, permanent("c"), 0, &port, NULL)));
@@ -165,7 +165,7 @@ static void ports_survive_a_snapshot_and_a_restore(void **state)
 
 static void another_function_gets_a_freed_port_only_after_its_rest(void **state)
 {
-    struct port_table t = {0};
+    struct port_table t = {};
     const struct port_range range = {8501, 1};
     uint32_t port = 0;
     (void)state;
@@ -198,9 +198,9 @@ static uint32_t choice(const struct port_table *t, const char *function, const c
 
 static void a_finished_run_leaves_its_ports_to_the_next_run_of_its_owner(void **state)
 {
-    struct port_table first = {0}, t = {0};
-    struct arena a = {0};
-    struct state exported = {0};
+    struct port_table first = {}, t = {};
+    struct arena a = {};
+    struct state exported = {};
     (void)state;
     assert_int_equal(port_table_put(&first, "shop/api-r1", 8501, 1, NULL).code, STATUS_OK);
     assert_int_equal(port_table_put(&first, "shop/page-r1", 8502, 1, NULL).code, STATUS_OK);

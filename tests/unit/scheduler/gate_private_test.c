@@ -39,7 +39,7 @@ static void a_root_gets_no_data_of_a_private_namespace_by_any_request(void **sta
     }
     assert_true(ask(w, NOBODY, "function", "hidden/f"));
     expect_records(w, "handler=(private)");
-    assert_true(read_log(w, NOBODY, "a/f", (struct id128){0}));
+    assert_true(read_log(w, NOBODY, "a/f", (struct id128){}));
 }
 
 static bool read_input(struct world *w, uint64_t peer, unsigned invocation)

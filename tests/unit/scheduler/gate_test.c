@@ -710,7 +710,7 @@ static void a_deployer_gives_no_input_of_others_to_new_code(void **state)
 static void a_log_is_judged_by_the_function_that_its_agent_names(void **state)
 {
     struct world *w = *state;
-    const struct id128 unknown = id_make(w->now.unix_ms, 2, 3), none = {0};
+    const struct id128 unknown = id_make(w->now.unix_ms, 2, 3), none = {};
     char id[ID_STRING_BYTES];
     id_format(unknown, INSTANCE_PREFIX, id);
     assert_false(read_log(w, NOBODY, id, none));

@@ -28,7 +28,7 @@ static void hosts_expect(const struct catalog *c, struct gateway_claim claim, co
 
 static void a_gateway_chooses_no_name_and_no_public_address(void **state)
 {
-    const struct catalog c = {0};
+    const struct catalog c = {};
     const char *const claimed = "bank.test,*.test,10.0.0.2,203.0.113.9,198.51.100.1,2001:db8::1";
     (void)state;
     hosts_expect(&c, (struct gateway_claim){.peer = "10.0.0.2:1", .addresses = claimed},
@@ -46,7 +46,7 @@ static void a_gateway_chooses_no_name_and_no_public_address(void **state)
 
 static void an_operator_adds_names(void **state)
 {
-    struct catalog c = {0};
+    struct catalog c = {};
     struct host_list out;
     const struct command scheduler = {.type = COMMAND_SCHEDULER_PUT,
                                       .by = "",
@@ -65,7 +65,7 @@ static void an_operator_adds_names(void **state)
 
 static void the_names_of_one_gateway_are_in_no_other_certificate(void **state)
 {
-    struct catalog c = {0};
+    struct catalog c = {};
     struct gateway_claim claim = {.peer = "10.0.0.2:1", .addresses = "10.0.0.2"};
     (void)state;
     assert_true(status_is_ok(catalog_setting_put(&c, "gateway.w2.names", "203.0.113.2", NULL)));
@@ -79,7 +79,7 @@ static void the_names_of_one_gateway_are_in_no_other_certificate(void **state)
 
 static void a_gateway_that_is_named_by_an_address_follows_its_machine(void **state)
 {
-    struct catalog c = {0};
+    struct catalog c = {};
     const struct command scheduler = {
         .type = COMMAND_SCHEDULER_PUT, .by = "", .command_scheduler_put = {"box", "10.0.0.3:7400"}};
     struct gateway_claim claim = {

@@ -154,7 +154,7 @@ static void a_call_waits_rather_than_going_to_the_only_failed_gpu(void **state)
     have_instances(1);
     gpu_becomes(1, GPU_HEALTH_FAILED);
     assert_int_equal(place_of(send_get()), 0);
-    user_spawn(w, 1, ++requests, &(struct spawn){0});
+    user_spawn(w, 1, ++requests, &(struct spawn){});
     world_run(w, 1000);
     assert_false(said("invoke"));
 }
@@ -331,7 +331,7 @@ static void a_durable_attempt_that_fails_with_its_gpu_uses_no_retry(void **state
     (void)state;
     have_gpus(2);
     have_instances(1);
-    user_spawn(w, 1, ++requests, &(struct spawn){0});
+    user_spawn(w, 1, ++requests, &(struct spawn){});
     gpu_becomes(1, GPU_HEALTH_FAILED);
     agent_durable_result(w, 2, 1, 1, 1, STATUS_FAILED, "CUDA error");
     world_run(w, 100);
@@ -346,7 +346,7 @@ static void expect_an_end_with_the_third_gpu(enum status_code code)
     have_gpus(4);
     w->spec.retries_max = 0;
     have_instances(1);
-    user_spawn(w, 1, ++requests, &(struct spawn){0});
+    user_spawn(w, 1, ++requests, &(struct spawn){});
     for (unsigned n = 1; n <= 3; n++) {
         char line[32];
         (void)snprintf(line, sizeof line, "a2 invoke v1.%u i%u", n, n);

@@ -26,7 +26,7 @@ static void event_send(struct world *w, struct instance_report *r)
 static void exit_expect(struct world *w)
 {
     const struct job_table *jobs = &w->core->catalog.jobs;
-    struct arena a = {0};
+    struct arena a = {};
     struct state_job stored;
     jobs_content(jobs, jobs_find(jobs, invocation_n(w, 1)), &a, &stored);
     assert_int_equal(stored.state, INVOCATION_CANCELED);
@@ -44,7 +44,7 @@ static struct result have_entry_point(struct world *w)
     for (int confirms = 0; confirms < 2; confirms++) {
         struct instance_report r = report_n(w, 1, INSTANCE_READY);
         r.hold = HOLD_EXEC;
-        r.holder = confirms != 0 ? invocation_n(w, 1) : (struct id128){0};
+        r.holder = confirms != 0 ? invocation_n(w, 1) : (struct id128){};
         r.concurrency = 2;
         event_send(w, &r);
     }
@@ -104,8 +104,8 @@ static void full_stores_cost_a_hold_only_its_output(void **state)
 
 static void the_output_of_a_hold_is_evicted_when_space_is_needed(void **state)
 {
-    struct world *w = *state, *other = world_new(&(struct core_config){0});
-    struct buffer snapshot = {0};
+    struct world *w = *state, *other = world_new(&(struct core_config){});
+    struct buffer snapshot = {};
     result_send(w, have_entry_point(w));
     world_snapshot(w, &snapshot);
     assert_int_equal(

@@ -36,7 +36,7 @@ static void agent_obey(const struct instance *i)
                                     i->state == INSTANCE_STOPPING ? INSTANCE_ENDED : INSTANCE_READY,
                                 .concurrency = 2,
                                 .hold = HOLD_EXEC,
-                                .holder = i->attempts != NULL ? i->attempts->id : (struct id128){0},
+                                .holder = i->attempts != NULL ? i->attempts->id : (struct id128){},
                                 .message = ""};
     core_receive(l->world->core, l->world->now, AGENT,
                  &(struct message){.type = MESSAGE_INSTANCE_EVENT,

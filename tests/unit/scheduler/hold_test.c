@@ -195,14 +195,14 @@ static struct world *empty_leader(void **state)
 
 static void a_restored_state_is_held_from_its_first_moment(void **state)
 {
-    struct buffer s = {0};
+    struct buffer s = {};
     struct world *w = empty_leader(state);
     saved(&s);
     assert_int_equal(restore(w, &s, "a rehearsal").code, STATUS_OK);
     world_run(w, 25000);
     expect(w, "");
     /* Whoever leads next has it too, by the log or by a snapshot. */
-    struct buffer snapshot = {0};
+    struct buffer snapshot = {};
     world_snapshot(w, &snapshot);
     world_follow(w, "");
     assert_int_equal(
@@ -225,7 +225,7 @@ static void a_restored_state_is_held_from_its_first_moment(void **state)
 
 static void without_a_hold_it_goes_on_at_once(void **state)
 {
-    struct buffer s = {0};
+    struct buffer s = {};
     struct world *w = empty_leader(state);
     saved(&s);
     assert_int_equal(restore(w, &s, "").code, STATUS_OK);

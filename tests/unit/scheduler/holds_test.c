@@ -59,7 +59,7 @@ static void have_held(struct world *w, unsigned n, const char *key)
     hold_spawn(w, key);
     world_run(w, 100);
     has(w, "a1 start");
-    held_report(w, n, (struct id128){0});
+    held_report(w, n, (struct id128){});
     has(w, "a1 invoke");
     held_report(w, n, invocation_n(w, n));
     forget_lines(w);
@@ -134,7 +134,7 @@ static void cancel_with_exit_code(struct world *w, unsigned n, const char *code)
 static void end_expect(struct world *w, unsigned n, enum hold_end end, uint32_t exit_code)
 {
     const struct job_table *jobs = &w->core->catalog.jobs;
-    struct arena a = {0};
+    struct arena a = {};
     struct state_job stored;
     jobs_content(jobs, jobs_find(jobs, invocation_n(w, n)), &a, &stored);
     assert_int_equal(stored.state, INVOCATION_CANCELED);
@@ -193,14 +193,14 @@ static void tags_are_bounded(void **state)
     user_query(w, 2, "sandboxes", "f");
     expect_records(w, "tags=a=1 ");
 
-    struct arena a = {0};
+    struct arena a = {};
     struct state exported;
-    struct catalog copy = {0};
+    struct catalog copy = {};
     struct errmsg msg;
     assert_int_equal(catalog_export(&w->core->catalog, &a, &exported).code, STATUS_OK);
     assert_int_equal(catalog_import(&copy, &exported, &msg).code, STATUS_OK);
     struct state_job job;
-    struct buffer frame = {0};
+    struct buffer frame = {};
     jobs_content(&w->core->catalog.jobs, jobs_find(&w->core->catalog.jobs, invocation_n(w, 1)), &a,
                  &job);
     assert_int_equal(state_job_encode(&job, &frame).code, STATUS_OK);
@@ -329,7 +329,7 @@ static void customer_spawn(struct world *w, const char *name)
 
 static void is_ready(struct world *w, unsigned instance)
 {
-    held_report(w, instance, (struct id128){0});
+    held_report(w, instance, (struct id128){});
     world_run(w, 100);
 }
 
@@ -468,7 +468,7 @@ static struct world *with_canary(void **state)
                                    .time_ms = w->now.unix_ms,
                                    .command_deploy = {.spec = &w->spec,
                                                       .revision = world_revision(3),
-                                                      .steps = &(struct release_step){0},
+                                                      .steps = &(struct release_step){},
                                                       .steps_count = 1,
                                                       .hold = true}};
     assert_int_equal(world_apply(w, &deploy).code, STATUS_OK);
@@ -587,7 +587,7 @@ static struct world *held_under_a_leader_that_pauses(void **state)
     w->core->config.pause_ms = CORE_PAUSE_MS;
     user_spawn(w, 1, 7, &(struct spawn){.hold = HOLD_HANDLER, .timeout_ms = 3600000});
     world_run(w, 100);
-    held_report(w, 1, (struct id128){0});
+    held_report(w, 1, (struct id128){});
     held_report(w, 1, invocation_n(w, 1));
     forget_lines(w);
     return w;
@@ -705,7 +705,7 @@ static void a_pause_does_not_fail_the_start_of_an_instance(void **state)
     has(w, "a1 start i2");
     world_tick(w, LONG_PAUSE_MS);
     world_run(w, MARGIN_MS);
-    held_report(w, 2, (struct id128){0});
+    held_report(w, 2, (struct id128){});
     has(w, "a1 invoke v2.1 i2");
 }
 
@@ -769,7 +769,7 @@ struct restored {
 static struct restored restored_from(void **state, enum restore_kind kind)
 {
     struct world *first = *state;
-    struct buffer backup = {0};
+    struct buffer backup = {};
     have_held(first, 1, "a");
     world_snapshot(first, &backup);
     struct restored r = {.hold = invocation_n(first, 1),

@@ -510,7 +510,7 @@ static void a_node_keeps_the_layers_and_saves_that_the_cluster_has(void **state)
 static void only_the_top_of_a_used_stack_is_scanned(void **state)
 {
     (void)state;
-    struct scan_targets targets = {0};
+    struct scan_targets targets = {};
     size_t steps = 0;
     inventory = "skep-inventory 1\npypi pillow 9.4.0 - -\n";
     step(2, BASE);
@@ -644,7 +644,7 @@ static void a_save_keeps_its_package_layers_until_it_expires(void **state)
     assert_int_equal(image_delete(image_n(2)->ref), STATUS_CONFLICT);
     assert_int_equal(starts_from(IVY, "a/f", "x"), 3);
 
-    struct arena a = {0};
+    struct arena a = {};
     struct function_spec started = {.name = "a/f"};
     hold_open("a/f", (struct hold_options){.image = image_n(3)->pin, .saved = "x"});
     const struct hold_choice choice = hold_choice_of(w->core, (struct id128){1, 1}, &a);
@@ -708,9 +708,9 @@ static void a_later_user_or_namespace_of_that_name_inherits_nothing(void **state
 
 static void a_restore_brings_back_stacks_and_keeps_the_clusters_own_names(void **state)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct state backup;
-    struct catalog copy = {0};
+    struct catalog copy = {};
     struct errmsg msg;
     step(2, BASE);
     save("ivy", "x", 3, 2);

@@ -190,10 +190,10 @@ static void there_is_a_limit_of_versions(void **state)
 static void a_snapshot_keeps_images_and_their_order(void **state)
 {
     struct fixture *f = *state;
-    struct arena a = {0};
+    struct arena a = {};
     struct state exported, decoded;
-    struct buffer frame = {0};
-    struct catalog other = {0};
+    struct buffer frame = {};
+    struct catalog other = {};
     status_ignore(put(f, "a", 1));
     status_ignore(put(f, "a", 2));
     status_ignore(put(f, "a", 1));

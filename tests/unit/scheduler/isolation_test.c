@@ -341,9 +341,9 @@ static void the_reason_is_part_of_the_replicated_state(void **state)
     forget_lines(w);
     user_admin(w, 8, "node.cordon", "n1", "reason", text);
     expect(w, "u1 reply 8 LIMIT a reason has at most 255 bytes\n");
-    struct arena a = {0};
+    struct arena a = {};
     struct state s;
-    struct catalog copy = {0};
+    struct catalog copy = {};
     assert_int_equal(catalog_export(core_catalog(w->core), &a, &s).code, STATUS_OK);
     assert_int_equal(catalog_import(&copy, &s, NULL).code, STATUS_OK);
     assert_string_equal(catalog_node_find(&copy, "n1")->reason, "a new disk");

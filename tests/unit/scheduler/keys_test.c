@@ -28,7 +28,7 @@ static struct status put(struct catalog *c, uint32_t key, const char *wrapped, c
 static void keys_come_one_after_the_other(void **state)
 {
     (void)state;
-    struct catalog c = {0};
+    struct catalog c = {};
     struct errmsg msg = {.text = ""};
     applied = 0;
     assert_null(keys_current(&c.keys));
@@ -49,7 +49,7 @@ static void keys_come_one_after_the_other(void **state)
 static void a_key_is_never_replaced_by_another(void **state)
 {
     (void)state;
-    struct catalog c = {0};
+    struct catalog c = {};
     struct errmsg msg = {.text = ""};
     applied = 0;
     assert_true(status_is_ok(put(&c, 1, "one", "f", false, &msg)));
@@ -64,7 +64,7 @@ static void a_key_is_never_replaced_by_another(void **state)
 static void a_known_key_is_wrapped_anew(void **state)
 {
     (void)state;
-    struct catalog c = {0};
+    struct catalog c = {};
     struct errmsg msg = {.text = ""};
     applied = 0;
     assert_true(status_is_ok(put(&c, 1, "one", "f", false, &msg)));
@@ -81,7 +81,7 @@ static void a_known_key_is_wrapped_anew(void **state)
 static void what_is_no_wrapped_key_is_refused(void **state)
 {
     (void)state;
-    struct catalog c = {0};
+    struct catalog c = {};
     struct errmsg msg = {.text = ""};
     char large[KEY_WRAPPED_BYTES_MAX + 2], by[KEY_WRAPPED_BY_BYTES_MAX + 2];
     memset(large, 'w', sizeof large - 1);
@@ -101,7 +101,7 @@ static void what_is_no_wrapped_key_is_refused(void **state)
 static void there_is_a_most_of_keys(void **state)
 {
     (void)state;
-    struct catalog c = {0};
+    struct catalog c = {};
     struct errmsg msg = {.text = ""};
     applied = 0;
     for (uint32_t id = 1; id <= KEYS_MAX; id++) {
@@ -138,9 +138,9 @@ static void fill(struct catalog *c, uint32_t version)
 static void the_oldest_key_but_the_first_makes_room(void **state)
 {
     (void)state;
-    struct catalog c = {0}, copy = {0};
+    struct catalog c = {}, copy = {};
     struct errmsg msg = {.text = ""};
-    struct arena a = {0};
+    struct arena a = {};
     struct state s;
     fill(&c, VERSION_LATEST);
     /* Key 2 sealed until key 3 was there. */
@@ -170,7 +170,7 @@ static void the_oldest_key_but_the_first_makes_room(void **state)
 static void version_1_keeps_all_keys(void **state)
 {
     (void)state;
-    struct catalog c = {0};
+    struct catalog c = {};
     struct errmsg msg = {.text = ""};
     fill(&c, 1);
     assert_int_equal(put_at(&c, UINT64_C(1) << 50, KEYS_MAX + 1, &msg).code, STATUS_LIMIT);
@@ -181,9 +181,9 @@ static void version_1_keeps_all_keys(void **state)
 static void keys_travel_in_snapshots(void **state)
 {
     (void)state;
-    struct catalog c = {0}, d = {0};
+    struct catalog c = {}, d = {};
     struct errmsg msg = {.text = ""};
-    struct arena a = {0};
+    struct arena a = {};
     struct state s;
     applied = 0;
     assert_true(status_is_ok(put(&c, 1, "one", "f", false, &msg)));
@@ -206,7 +206,7 @@ static void keys_travel_in_snapshots(void **state)
 static void each_field_of_a_key_is_in_the_digest(void **state)
 {
     (void)state;
-    struct catalog c = {0};
+    struct catalog c = {};
     struct errmsg msg = {.text = ""};
     applied = 0;
     assert_true(status_is_ok(put(&c, 1, "one", "f", false, &msg)));

@@ -365,7 +365,7 @@ static void a_deploy_does_not_block_calls_behind_one_long_job(void **state)
     w->spec.memory_bytes = WORLD_MEMORY;
     w->spec.timeout_ms = 3600000;
     serve(2, 1, 1);
-    user_spawn(w, 2, 1, &(struct spawn){0});
+    user_spawn(w, 2, 1, &(struct spawn){});
     world_run(w, 100000);
     world_deploy(w, "f", 3);
     run_with_traffic(20000);

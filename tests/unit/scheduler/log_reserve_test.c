@@ -36,7 +36,7 @@ static unsigned flood(struct world *w, const char *secret)
 static int teardown(void **state)
 {
     log_reserve_close(&reserve);
-    replica = (struct replica_status){0};
+    replica = (struct replica_status){};
     return world_teardown(state);
 }
 

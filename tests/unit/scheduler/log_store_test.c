@@ -58,7 +58,7 @@ static bool skips_none(const void *data, const struct log_entry *e)
 static void expect(const struct log_store *s, struct logs request, const char *wanted)
 {
     char text[128] = "";
-    struct buffer extents = {0};
+    struct buffer extents = {};
     struct log_data list, piece;
     request.selector = "f";
     log_store_list(s, &request, &(struct log_filter){.skips = skips_none}, &extents, &list);
@@ -85,7 +85,7 @@ static void requests_select_as_on_a_node(void **state)
     struct log_store s = {.bytes_max = LOG_STORE_BYTES_MAX};
     assert_int_equal(put(&s, log_of("f", 1000)), STATUS_OK);
     assert_int_equal(put(&s, log_of("shop/f", 2000)), STATUS_OK);
-    expect(&s, (struct logs){0}, "[50]a1\nb1\nb2\na2\n");
+    expect(&s, (struct logs){}, "[50]a1\nb1\nb2\na2\n");
     expect(&s, (struct logs){.tail_bytes = 20}, "a1\nb1\nb2\na2\n");
     expect(&s, (struct logs){.tail_bytes = 7}, "b2\na2\n");
     expect(&s, (struct logs){.tail_bytes = 1}, "a2\n");

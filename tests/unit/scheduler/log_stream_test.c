@@ -168,7 +168,7 @@ static void hundreds_of_logs_are_merged_by_time_in_bounded_memory(void **state)
     struct fixture *f = *state;
     f->logs = LOGS_MAX;
     f->lines = 200;
-    request(f, (struct logs){0});
+    request(f, (struct logs){});
     expect_lines(f, 0);
     assert_true(done(f));
     assert_int_equal(f->notes.size, 0);
@@ -180,9 +180,9 @@ static void overwritten_bytes_are_counted_once(void **state)
     struct fixture *f = *state;
     f->overwritten = 3 * LINE_BYTES;
     f->congested_at = LINE_BYTES;
-    request(f, (struct logs){0});
+    request(f, (struct logs){});
     f->congested_at = 0;
-    request(f, (struct logs){0});
+    request(f, (struct logs){});
     expect_lines(f, 3 * f->logs);
     assert_int_equal(f->missed, f->logs * f->overwritten);
 }
@@ -191,7 +191,7 @@ static void a_slow_reader_pauses_the_stream(void **state)
 {
     struct fixture *f = *state;
     f->congested_at = 5 * LINE_BYTES;
-    request(f, (struct logs){0});
+    request(f, (struct logs){});
     assert_int_equal(f->text.size, f->congested_at);
     f->congested_at = 0;
     log_stream_tick(f->stream, 1);
@@ -237,7 +237,7 @@ static void a_silent_node_is_named_and_left_out(void **state)
 {
     struct fixture *f = *state;
     f->silent = 2;
-    request(f, (struct logs){0});
+    request(f, (struct logs){});
     log_stream_tick(f->stream, LOG_STREAM_ANSWER_MS);
     assert_int_equal(f->asks_count, 0);
     log_stream_tick(f->stream, LOG_STREAM_ANSWER_MS + 1);
@@ -250,11 +250,11 @@ static void instances_beyond_the_bound_are_reported(void **state)
 {
     struct fixture *f = *state;
     f->logs_max = f->logs;
-    request(f, (struct logs){0});
+    request(f, (struct logs){});
     assert_int_equal(f->notes.size, 0);
     log_cursor_close(&f->cursor);
     f->logs++;
-    request(f, (struct logs){0});
+    request(f, (struct logs){});
     assert_true(done(f) && noted(f, "only 4 instances are shown"));
 }
 
@@ -274,7 +274,7 @@ static void instances_of_a_deleted_function_are_not_shown(void **state)
 {
     struct fixture *f = *state;
     f->floor_ms = 100 + 3;
-    request(f, (struct logs){0});
+    request(f, (struct logs){});
     assert_int_equal(f->text.size, f->lines * LINE_BYTES);
     assert_memory_equal(f->text.data, "0003.0000\n", LINE_BYTES);
 }
@@ -304,7 +304,7 @@ static int teardown(void **state)
 static void a_message_that_overtakes_others_counts_them_as_missed(void **state)
 {
     (void)state;
-    struct log_cursor cursor = {0};
+    struct log_cursor cursor = {};
     struct log_data first = {.instance = {1, 1}, .data = bytes_of("one\n", 4)};
     struct log_data third = {.instance = {1, 1}, .offset = 8, .data = bytes_of("three\n", 6)};
     struct log_data end = {.end = true};

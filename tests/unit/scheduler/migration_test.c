@@ -36,7 +36,7 @@ static struct world *stored_empty(void **state, uint32_t version)
     if (*state != NULL) {
         (void)world_teardown(state);
     }
-    struct world *w = *state = world_new_empty(&(struct core_config){0});
+    struct world *w = *state = world_new_empty(&(struct core_config){});
     if (version > 1) {
         world_raise(w, version);
     }
@@ -260,7 +260,7 @@ static struct world *after_migration(void **state, struct buffer *out, uint64_t 
 
 static void a_snapshot_carries_the_start_of_retention(void **state)
 {
-    struct buffer snapshot = {0};
+    struct buffer snapshot = {};
     uint64_t digest;
     struct world *w = after_migration(state, &snapshot, &digest);
     const uint64_t began_ms = w->now.unix_ms - HOUR_MS;
@@ -281,7 +281,7 @@ static void a_snapshot_carries_the_start_of_retention(void **state)
 static void a_backup_carries_the_start_of_retention(void **state)
 {
     for (uint32_t kind = RESTORE_OTHER_CA; kind <= RESTORE_SAME_CA; kind++) {
-        struct buffer backup = {0};
+        struct buffer backup = {};
         uint64_t digest;
         struct world *w = after_migration(state, &backup, &digest);
         const uint64_t began_ms = w->now.unix_ms - HOUR_MS;

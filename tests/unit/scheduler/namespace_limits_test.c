@@ -101,7 +101,7 @@ static void fixed_keys_and_limits_of_namespaces_always_fit(void **state)
     }
     struct arena a = {.bytes_max = SIZE_MAX / 2};
     struct state s;
-    struct catalog copy = {0};
+    struct catalog copy = {};
     assert_int_equal(catalog_export(catalog(w), &a, &s).code, STATUS_OK);
     assert_int_equal(catalog_import(&copy, &s, &msg).code, STATUS_OK);
     assert_int_equal(HASH_COUNT(copy.settings), CATALOG_NAMED_SETTINGS_MAX + 302);

@@ -411,7 +411,7 @@ static void a_function_sees_only_its_own_children(void **state)
 static void a_new_leader_cancels_the_children_of_a_canceled_parent(void **state)
 {
     struct world *w = *state;
-    struct buffer snapshot = {0};
+    struct buffer snapshot = {};
     parents_run(w, 1);
     SPAWN(1, "child", "k");
     user_on_invocation(w, 8, "invocation.cancel", 1);

@@ -163,13 +163,13 @@ static void labels_survive_a_snapshot_and_a_backup_restore(void **state)
     struct world *w = *state;
     agent_up(w, 2);
     label(w, "n1", "data", "phi");
-    struct arena a = {0};
+    struct arena a = {};
     struct state s;
-    struct catalog copy = {0}, restored = {.cluster_version = VERSION_LATEST};
+    struct catalog copy = {}, restored = {.cluster_version = VERSION_LATEST};
     assert_int_equal(catalog_export(core_catalog(w->core), &a, &s).code, STATUS_OK);
     assert_int_equal(catalog_import(&copy, &s, NULL).code, STATUS_OK);
     assert_int_equal(catalog_digest(&copy), catalog_digest(core_catalog(w->core)));
-    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){0}, NULL)));
+    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){}, NULL)));
     assert_true(label_key_recorded(&copy, "data") && label_key_recorded(&restored, "data"));
     assert_int_equal(catalog_node_find(&restored, "n1")->labels_count, 1);
     assert_null(catalog_node_find(&restored, "n2"));

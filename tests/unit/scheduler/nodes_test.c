@@ -108,7 +108,7 @@ static void a_node_is_admitted_and_ready_once_registered(void **state)
     struct world *w = *state;
     agent_open(w, 2);
     assert_int_equal(core_stats(w->core).nodes_ready, 1);
-    const struct node_register r = {0};
+    const struct node_register r = {};
     w->hold = true;
     agent_register(w, 2, &r);
     assert_int_equal(w->pending_count, 1);

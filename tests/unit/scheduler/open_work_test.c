@@ -632,7 +632,7 @@ static void an_invoker_gets_no_sandbox_of_a_canary_that_excludes_invokers(void *
     certificate_open(w, LONG_MS);
     w->spec.sandbox_invokers = "no";
     ALICE_DOES(w, DEPLOY, deploy, .spec = &w->spec, .revision = world_revision(2),
-               .steps = &(struct release_step){0}, .steps_count = 1, .hold = true);
+               .steps = &(struct release_step){}, .steps_count = 1, .hold = true);
     struct hold_options options = {.revision = "02"};
     const struct message hold = {.type = MESSAGE_SPAWN,
                                  .request = 7,

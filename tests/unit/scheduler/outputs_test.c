@@ -234,8 +234,8 @@ static void another_namespace_evicts_only_from_full_stores(void **state)
 
 static void releases_survive_a_snapshot(void **state)
 {
-    struct world *w = with_evictable(state), *other = world_new(&(struct core_config){0});
-    struct buffer snapshot = {0};
+    struct world *w = with_evictable(state), *other = world_new(&(struct core_config){});
+    struct buffer snapshot = {};
     release(w, 3, "");
     world_snapshot(w, &snapshot);
     assert_int_equal(
@@ -272,9 +272,9 @@ static void a_dead_letter_keeps_its_output_until_it_is_redriven(void **state)
 {
     struct world *w = latest(state);
     world_replay_as(w, VERSION_19);
-    user_spawn(w, 1, 7, &(struct spawn){0});
+    user_spawn(w, 1, 7, &(struct spawn){});
     struct result small = large(w, 2);
-    small.output_ref = (struct digest){{0}};
+    small.output_ref = (struct digest){};
     small.output = bytes_of("because", 7);
     failure_send(w, 1, small);
     forget_lines(w);

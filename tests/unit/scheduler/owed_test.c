@@ -61,7 +61,7 @@ void __wrap_session_send(struct server *s, struct session *to, const struct mess
 
 static void member_open(struct member *m, struct name id)
 {
-    struct world *world = world_new_empty(&(struct core_config){0});
+    struct world *world = world_new_empty(&(struct core_config){});
     *m = (struct member){.world = world, .data = "/tmp/skep-owed-XXXXXX", .config = {.id = id}};
     m->config.data = mkdtemp(m->data);
     assert_non_null(m->config.data);

@@ -353,7 +353,7 @@ static void a_snapshot_holds_uploads_and_a_backup_does_not(void **state)
     spawn_upload(w, 1, "a", "");
     output_put(w, 1, 1, 20);
     upload(w, "b", 30);
-    struct buffer snapshot = {0};
+    struct buffer snapshot = {};
     world_snapshot(w, &snapshot);
     void *other;
     (void)world_setup(&other);

@@ -14,7 +14,7 @@ struct taken {
 
 static void take_all(struct pending_shares *s, const char *user, size_t bytes, struct taken *t)
 {
-    *t = (struct taken){0};
+    *t = (struct taken){};
     for (;;) {
         struct pending_share *share = pending_shares_take(s, user, bytes);
         if (share == NULL) {

@@ -34,7 +34,7 @@ static double prepared(const struct pool_forecast *f, uint32_t spare_milli)
 static void a_constant_load_gets_no_spare_capacity(void **state)
 {
     (void)state;
-    struct pool_forecast f = {0};
+    struct pool_forecast f = {};
     assert_float_equal(prepared(&f, 950), 0, 0);
     hold(&f, 4, 7300);
     assert_float_equal(prepared(&f, 1000), 4, 0);
@@ -43,7 +43,7 @@ static void a_constant_load_gets_no_spare_capacity(void **state)
 static void the_dips_of_a_steady_load_are_no_growth(void **state)
 {
     (void)state;
-    struct pool_forecast f = {0};
+    struct pool_forecast f = {};
     for (uint32_t k = 0; k < 200; k++) {
         hold(&f, 2.75, 11);
         hold(&f, 3, 10);
@@ -54,7 +54,7 @@ static void the_dips_of_a_steady_load_are_no_growth(void **state)
 static void one_step_counts_only_for_a_high_spare(void **state)
 {
     (void)state;
-    struct pool_forecast f = {0};
+    struct pool_forecast f = {};
     steps(&f, 10, 20, 1);
     hold(&f, 10, 10);
     assert_float_equal(prepared(&f, 950), 10, 0);
@@ -64,7 +64,7 @@ static void one_step_counts_only_for_a_high_spare(void **state)
 static void repeated_steps_are_prepared_for_until_they_end(void **state)
 {
     (void)state;
-    struct pool_forecast f = {0};
+    struct pool_forecast f = {};
     steps(&f, 10, 20, 6);
     hold(&f, 10, 10);
     assert_float_equal(prepared(&f, 950), 20, 0.01);
@@ -76,7 +76,7 @@ static void repeated_steps_are_prepared_for_until_they_end(void **state)
 static void the_top_of_a_step_is_not_multiplied_again(void **state)
 {
     (void)state;
-    struct pool_forecast f = {0};
+    struct pool_forecast f = {};
     steps(&f, 2, 20, 6);
     assert_true(pool_forecast_growth(&f, 950, BOOT_MS) > 8);
     assert_float_equal(prepared(&f, 950), 30, 0.01);
@@ -87,7 +87,7 @@ static void the_top_of_a_step_is_not_multiplied_again(void **state)
 static void bursts_from_nothing_are_no_growth(void **state)
 {
     (void)state;
-    struct pool_forecast f = {0};
+    struct pool_forecast f = {};
     steps(&f, 0, 20, 6);
     assert_float_equal(prepared(&f, 950), 20, 0);
 }
@@ -95,7 +95,7 @@ static void bursts_from_nothing_are_no_growth(void **state)
 static void catching_up_with_a_backlog_is_no_growth(void **state)
 {
     (void)state;
-    struct pool_forecast f = {0};
+    struct pool_forecast f = {};
     for (uint32_t k = 1; k <= 400; k++) {
         pool_forecast_note(&f, k / 20.0, true, BOOT_MS);
     }
@@ -106,7 +106,7 @@ static void catching_up_with_a_backlog_is_no_growth(void **state)
 static void a_boot_longer_than_the_ring_reads_within_it(void **state)
 {
     (void)state;
-    struct pool_forecast f = {0};
+    struct pool_forecast f = {};
     for (uint32_t k = 0; k < 3 * POOL_FORECAST_SECONDS_MAX; k++) {
         pool_forecast_note(&f, 1 + k, false, 3600000);
     }
@@ -139,7 +139,7 @@ static void note(struct pool_peaks *p, uint32_t machines, uint64_t second)
 static void a_peak_keeps_machines_but_adds_none(void **state)
 {
     (void)state;
-    struct pool_peaks p = {0};
+    struct pool_peaks p = {};
     note(&p, 20, 0);
     assert_int_equal(pool_peaks_target(&p, 20, 3), 20);
     note(&p, 4, 119);
@@ -153,7 +153,7 @@ static void a_peak_keeps_machines_but_adds_none(void **state)
 static void too_many_peaks_keep_machines_longer(void **state)
 {
     (void)state;
-    struct pool_peaks p = {0};
+    struct pool_peaks p = {};
     for (uint32_t k = 0; k < 100; k++) {
         note(&p, 100 - k, k);
     }

@@ -70,7 +70,7 @@ static void have_node(struct fixture *f, const char *name)
 
 static struct revocations *revocations_of(const struct catalog *c, size_t *count)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct revocations *r = revocations_new();
     const char **texts = revoked_list(c, &a, count);
     assert_int_equal(revocations_set(r, texts, *count).code, STATUS_OK);
@@ -271,9 +271,9 @@ static void a_snapshot_keeps_uses_and_certificates(void **state)
     have_node(f, "asg-2");
     have_node(f, "asg-3");
     APPLY(f, named(COMMAND_NODE_REMOVE, "asg-2"));
-    struct arena a = {0};
+    struct arena a = {};
     struct state s;
-    struct catalog copy = {0};
+    struct catalog copy = {};
     assert_int_equal(catalog_export(&f->catalog, &a, &s).code, STATUS_OK);
     assert_int_equal(catalog_import(&copy, &s, NULL).code, STATUS_OK);
     assert_int_equal(catalog_digest(&copy), catalog_digest(&f->catalog));

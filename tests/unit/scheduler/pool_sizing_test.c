@@ -503,7 +503,7 @@ static void fit_ask(const char *text)
 
 static void fit_ask_of(struct function_spec spec)
 {
-    struct buffer encoded = {0};
+    struct buffer encoded = {};
     char text[16 * WORD_BYTES];
     const struct command cmd = {.type = COMMAND_DEPLOY, .command_deploy = {.spec = &spec}};
     assert_true(status_is_ok(command_encode(&cmd, &encoded)) && 2 * encoded.size < sizeof text);

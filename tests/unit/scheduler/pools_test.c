@@ -361,7 +361,7 @@ static struct world *with_saved_machine(void **state, struct buffer *saved)
 
 static void a_snapshot_and_the_digest_have_pools_and_machines(void **state)
 {
-    struct buffer saved = {0};
+    struct buffer saved = {};
     struct world *w = with_saved_machine(state, &saved);
     const uint64_t digest = catalog_digest(catalog(w));
     catalog(w)->machines->moves++;
@@ -377,7 +377,7 @@ static void a_snapshot_and_the_digest_have_pools_and_machines(void **state)
 
 static void a_restored_pool_is_paused_and_adopts_the_nodes_that_come_back(void **state)
 {
-    struct buffer saved = {0};
+    struct buffer saved = {};
     void *other;
     (void)with_saved_machine(state, &saved);
     assert_int_equal(world_setup(&other), 0);

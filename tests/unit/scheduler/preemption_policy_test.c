@@ -130,7 +130,7 @@ static void an_instance_that_would_not_become_idle_is_no_victim(void **state)
 static void an_attempt_that_outlives_the_mean_is_expected_to_run_long(void **state)
 {
     (void)state;
-    struct run_times t = {0};
+    struct run_times t = {};
     run_times_note_attempt(&t, 10 * S);
     assert_int_equal(run_times_remaining_us(&t, 2 * S), 8 * S);
     assert_int_equal(run_times_remaining_us(&t, 100 * S), 50 * S + 1);
@@ -139,7 +139,7 @@ static void an_attempt_that_outlives_the_mean_is_expected_to_run_long(void **sta
 static void one_long_attempt_rules_out_backfill(void **state)
 {
     (void)state;
-    struct run_times t = {0};
+    struct run_times t = {};
     assert_false(run_times_fit(&t, 0, 999 * S));
     for (int k = 0; k < 50; k++) {
         run_times_note_attempt(&t, S);

@@ -100,7 +100,7 @@ static bool alerts(struct world *w, const char *text)
 /* Another scheduler, which has only the replicated state, and does not lead yet. */
 static struct world *successor(struct world *w)
 {
-    struct buffer snapshot = {0};
+    struct buffer snapshot = {};
     struct world *next = empty_world();
     next->now = w->now;
     next->index = w->index;
@@ -168,7 +168,7 @@ static void a_refused_schedule_changes_nothing(void **state)
 
 static void backup_of(struct world *w, bool idle, struct buffer *out)
 {
-    struct parts parts = {0};
+    struct parts parts = {};
     struct core_pin *pin = mem_must(core_pin(w->core));
     assert_int_equal((idle ? core_pin_encode_idle : core_pin_encode_work)(pin, &parts).code,
                      STATUS_OK);
@@ -186,7 +186,7 @@ static void no_backup_or_audit_record_has_the_credentials(void **state)
     struct world *w = *state;
     schedule(w, "s3://one");
     for (int idle = 0; idle < 2; idle++) {
-        struct buffer b = {0};
+        struct buffer b = {};
         backup_of(w, idle != 0, &b);
         assert_non_null(memmem(b.data, b.size, "backup.schedule", strlen("backup.schedule")));
         assert_null(memmem(b.data, b.size, SECRET, strlen(SECRET)));
@@ -196,7 +196,7 @@ static void no_backup_or_audit_record_has_the_credentials(void **state)
 
 static struct world *restored_from(struct world *w, const char *own_target)
 {
-    struct buffer b = {0};
+    struct buffer b = {};
     struct world *next = empty_world();
     lead(next);
     if (own_target != NULL) {

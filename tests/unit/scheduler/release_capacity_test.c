@@ -156,7 +156,7 @@ static void a_release_waits_while_no_node_is_ready(void **state)
 static void a_restored_release_waits_for_a_node_that_fits(void **state)
 {
     struct kit *k = *state;
-    struct buffer b = {0};
+    struct buffer b = {};
     k->world->spec.cpu_millis = 2 * WORLD_CPU;
     kit_release(k, 2, true);
     world_snapshot(k->world, &b);

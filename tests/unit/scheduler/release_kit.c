@@ -275,7 +275,7 @@ void kit_change_leader(struct kit *k)
     }
     forget(k->world);
     world_follow(k->world, "127.0.0.1:2");
-    struct buffer saved = {0}; /* The new leader knows only the replicated state. */
+    struct buffer saved = {}; /* The new leader knows only the replicated state. */
     world_snapshot(k->world, &saved);
     assert_int_equal(
         core_restore(k->world->core, k->world->now, bytes_of(saved.data, saved.size), NULL).code,

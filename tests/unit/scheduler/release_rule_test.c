@@ -32,7 +32,7 @@ static void sample_add(struct release_evidence *e, struct sample s, enum release
 
 static struct release_evidence evidence_of(struct sample s, enum release_outcome bad)
 {
-    struct release_evidence e = {0};
+    struct release_evidence e = {};
     sample_add(&e, s, bad);
     return e;
 }
@@ -62,7 +62,7 @@ static void each_state_of_the_instances_has_its_verdict(void **state)
     };
     for (size_t k = 0; k < COUNT_OF(rows); k++) {
         struct release_view v = rows[k].view;
-        v.evidence = &(struct release_evidence){0};
+        v.evidence = &(struct release_evidence){};
         v.tests = 1;
         if (release_rule_next(&v) != rows[k].verdict) {
             fail_msg("row %zu: %d, not %d", k, release_rule_next(&v), rows[k].verdict);
@@ -174,7 +174,7 @@ static void an_outage_in_a_step_with_a_large_share_is_not_the_fault_of_the_canar
 static void a_revision_that_fails_every_25th_call_does_not_leave_the_first_step(void **state)
 {
     (void)state;
-    struct release_evidence e = {0};
+    struct release_evidence e = {};
     struct release_view v = {FIRST, .evidence = &e, .tests = 1};
     for (uint32_t n = 1; release_rule_next(&v) < RELEASE_GO_STEP; n++) {
         sample_add(&e, (struct sample){1, n % 25 == 0, 9, 0}, RELEASE_FAILURE);
@@ -207,7 +207,7 @@ static void one_failed_batch_is_one_failure(void **state)
 static void a_revision_whose_batches_all_fail_costs_ten_requests(void **state)
 {
     (void)state;
-    struct release_evidence e = {0};
+    struct release_evidence e = {};
     uint64_t cost = 0;
     while (!release_rule_is_worse(&e, 1)) {
         const uint64_t batch = release_rule_window(&e);
@@ -454,7 +454,7 @@ static struct summary releases_play(struct scenario s, uint32_t releases)
     static struct world w;
     w.s = &s;
     w.seed = s.gap_ms + s.steps[0] + s.steps[1] + s.old.failures + s.old.rejections;
-    struct summary sum = {0};
+    struct summary sum = {};
     uint64_t total_ms = 0;
     for (uint32_t n = 0; n < releases; n++) {
         sum.back += release_play(&w);
@@ -523,7 +523,7 @@ static void at_most_five_percent_of_revisions_that_fail_a_tenth_are_promoted(voi
 static void most_revisions_that_fail_two_percent_are_rolled_back(void **state)
 {
     (void)state;
-    const struct scenario s = scenario_of(plans[1], (struct mix){0}, (struct mix){20, 0, 0});
+    const struct scenario s = scenario_of(plans[1], (struct mix){}, (struct mix){20, 0, 0});
     assert_in_range(releases_play(s, RELEASES).back, RELEASES * 80 / 100, RELEASES);
 }
 

@@ -245,15 +245,15 @@ static void a_snapshot_and_a_backup_keep_the_release(void **state)
     const struct catalog *c = core_catalog(k->world->core);
     kit_release(k, 2, true);
     kit_run(k, 500);
-    struct arena a = {0};
+    struct arena a = {};
     struct state s;
-    struct catalog copy = {0}, restored = {.index = 1};
+    struct catalog copy = {}, restored = {.index = 1};
     assert_int_equal(catalog_export(c, &a, &s).code, STATUS_OK);
     assert_int_equal(catalog_import(&copy, &s, NULL).code, STATUS_OK);
     assert_int_equal(catalog_digest(&copy), catalog_digest(c));
     catalog_function_find(&copy, "f")->release->steps[1].weight++;
     assert_int_not_equal(catalog_digest(&copy), catalog_digest(c));
-    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){0}, NULL)));
+    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){}, NULL)));
     assert_int_equal(catalog_canary(catalog_function_find(&restored, "f"))->id.v[0], 2);
 
     struct state_release bad[] = {*kit_record(k), *kit_record(k), *kit_record(k), *kit_record(k)};

@@ -236,9 +236,9 @@ static void the_state_keeps_a_restart(void **state)
     restart(w);
     world_run(w, 100);
     restart(w);
-    struct arena a = {0};
+    struct arena a = {};
     struct state s;
-    struct catalog copy = {0};
+    struct catalog copy = {};
     assert_true(status_is_ok(catalog_export(core_catalog(w->core), &a, &s)));
     assert_true(status_is_ok(catalog_import(&copy, &s, NULL)));
     assert_int_equal(catalog_digest(&copy), catalog_digest(core_catalog(w->core)));

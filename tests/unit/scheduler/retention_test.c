@@ -151,7 +151,7 @@ static void more_are_cut_than_one_command_takes(void **state)
 static void the_oldest_comes_first_after_a_snapshot(void **state)
 {
     struct world *w = *state;
-    struct buffer snapshot = {0};
+    struct buffer snapshot = {};
     const struct job *first = spawn_long(w, 1, DAY_MS);
     const struct id128 second = spawn_long(w, 2, DAY_MS)->id;
     const struct command purge = {.type = COMMAND_PURGE, .command_purge = {first->id}};
@@ -177,7 +177,7 @@ static void the_oldest_comes_first_after_a_snapshot(void **state)
 static void a_restore_that_was_left_is_given_up(void **state)
 {
     struct world *w = *state;
-    struct buffer with = {0}, without = {0};
+    struct buffer with = {}, without = {};
     struct command piece = {
         .type = COMMAND_RESTORE,
         .by = "",
@@ -269,8 +269,8 @@ static void count_payload(void *data, const struct digest *payload)
 static uint32_t markers_after(struct world *w, const char *text,
                               struct status (*encode)(const struct core_pin *, struct parts *))
 {
-    struct parts parts = {0};
-    struct buffer all = {0};
+    struct parts parts = {};
+    struct buffer all = {};
     struct core_pin *pin = core_pin(w->core);
     assert_int_equal(encode(pin, &parts).code, STATUS_OK);
     core_unpin(w->core, pin);

@@ -125,7 +125,7 @@ static void on_send(void *data, uint64_t peer, const struct message *m)
     struct run *r = data;
     struct cell *c;
     if (m->type == MESSAGE_START) {
-        c = cell_find(r, (struct id128){0});
+        c = cell_find(r, (struct id128){});
         HOLDS(r, c != NULL);
         *c = (struct cell){.id = m->start.instance,
                            .node = (unsigned)peer,
@@ -191,7 +191,7 @@ static void apply(struct run *r, const struct command *cmd)
 static void commit(struct run *r)
 {
     for (size_t k = 0; k < r->pending_count; k++) {
-        struct arena a = {0};
+        struct arena a = {};
         struct command cmd;
         const struct bytes encoded = bytes_of(r->pending[k].data, r->pending[k].size);
         assert_int_equal(command_decode(encoded, &a, &cmd, NULL).code, STATUS_OK);
@@ -430,10 +430,10 @@ static void lead(struct run *r)
                                  .propose = on_propose,
                                  .random = on_random,
                                  .admitted = on_admitted};
-    struct core *next = mem_must(core_new(&env, &(struct core_config){0}));
+    struct core *next = mem_must(core_new(&env, &(struct core_config){}));
     if (r->core != NULL) {
-        struct parts parts = {0};
-        struct buffer all = {0};
+        struct parts parts = {};
+        struct buffer all = {};
         struct core_pin *pin = mem_must(core_pin(r->core));
         assert_int_equal(core_pin_encode(pin, &parts).code, STATUS_OK);
         core_unpin(r->core, pin);

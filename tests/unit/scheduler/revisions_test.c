@@ -164,7 +164,7 @@ static void a_full_history_keeps_the_revision_that_served_last(void **state)
 static void a_migration_keeps_earlier_rollbacks(void **state)
 {
     (void)world_teardown(state);
-    struct world *w = *state = world_new_empty(&(struct core_config){0});
+    struct world *w = *state = world_new_empty(&(struct core_config){});
     for (unsigned revision = 1; revision <= 3; revision++) {
         world_deploy(w, "f", revision);
     }

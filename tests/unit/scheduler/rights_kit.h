@@ -80,7 +80,7 @@ static inline enum status_code login_at(struct world *w, const char *name, const
                                         const char *group, struct digest token, const char *host)
 {
     const struct name group_name = sso_group_name(group);
-    struct digest nonce = {{0}};
+    struct digest nonce = {};
     memcpy(nonce.v, &w->index, sizeof w->index);
     return AS(w, name, SSO_LOGIN, sso_login, .name = name, .subject = name, .email = email,
               .groups = &(struct text){group_name.text}, .groups_count = 1, .strength = "none",

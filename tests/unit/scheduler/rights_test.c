@@ -49,7 +49,7 @@ static void the_token_of_a_login_ends_by_the_next_review(void **state)
 static void only_a_verified_address_takes_a_waiting_binding(void **state)
 {
     struct world *w = *state;
-    const struct digest none = {{0}};
+    const struct digest none = {};
     OK(grant_for(w, "new_example.com", "viewer", 0));
     assert_int_not_equal(login(w, "new_example.com", "", "other", none), STATUS_OK);
     assert_int_not_equal(login(w, "new_example.com", "old@example.com", "other", none), STATUS_OK);
@@ -166,10 +166,10 @@ static void a_right_that_ends_before_the_deploy_is_applied_gives_no_binding(void
 
 static void a_node_that_the_leader_has_not_seen_may_offer_a_directory(void **state)
 {
-    struct buffer snapshot = {0};
+    struct buffer snapshot = {};
     world_snapshot(*state, &snapshot);
     (void)world_teardown(state);
-    struct world *w = *state = world_new(&(struct core_config){0});
+    struct world *w = *state = world_new(&(struct core_config){});
     OK(core_restore(w->core, w->now, bytes_of(snapshot.data, snapshot.size), NULL).code);
     w->index = core_catalog(w->core)->index;
     buffer_close(&snapshot);

@@ -596,7 +596,7 @@ struct reported {
 static struct reported report(struct bench *b, bool taken)
 {
     struct reported all = {.failed = 0};
-    struct arena a = {0};
+    struct arena a = {};
     struct web_report m;
     if (!router_report_begin(b->router, b->now, &a, &m)) {
         return all;
@@ -854,7 +854,7 @@ static void a_session_without_a_cookie_leaves_a_dead_instance(void **state)
     }
     route_with_affinity(b);
     lose_the_leader(b);
-    visit(b, (struct id128){0}, session);
+    visit(b, (struct id128){}, session);
     expect_instance(b, &place);
     result(b, STATUS_UNAVAILABLE);
     expect(b, "try ask try withdraw");

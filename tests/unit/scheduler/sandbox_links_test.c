@@ -95,7 +95,7 @@ static void a_link_allows_only_http_requests_to_its_port(void **state)
     struct call wrong[] = {visit_of(w), visit_of(w), visit_of(w), visit_of(w), visit_of(w)};
     wrong[0].payload = bytes_of(REQUEST("65616"), strlen(REQUEST("65616")));
     wrong[1].kind = ITEM_KIND_NONE;
-    wrong[2].hold = (struct id128){0};
+    wrong[2].hold = (struct id128){};
     wrong[3].function = "g";
     wrong[4].stream = STREAM_OFF;
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {

@@ -30,7 +30,7 @@ static struct hold_save held(struct world *w, const char *function)
         struct instance_report r = report_n(w, 1, INSTANCE_READY);
         r.function = function;
         r.hold = HOLD_EXEC;
-        r.holder = confirms != 0 ? invocation_n(w, 1) : (struct id128){0};
+        r.holder = confirms != 0 ? invocation_n(w, 1) : (struct id128){};
         r.concurrency = 2;
         core_receive(w->core, w->now, AGENT,
                      &(struct message){.type = MESSAGE_INSTANCE_EVENT,

@@ -88,7 +88,7 @@ static void overrides_outlive_deploys_and_rollbacks_and_max_wins(void **state)
 static void a_new_leader_ends_an_override_from_a_raft_snapshot(void **state)
 {
     struct world *w = *state;
-    struct buffer bytes = {0};
+    struct buffer bytes = {};
     SCALE(w, ARG("max", "7"), ARG("for", "5s"));
     const uint64_t digest = catalog_digest(core_catalog(w->core));
     world_snapshot(w, &bytes);

@@ -175,7 +175,7 @@ static void all_values_have_so_many_bytes(void **state)
 static void a_snapshot_and_a_backup_bring_them(void **state)
 {
     struct fixture *f = *state;
-    struct arena a = {0};
+    struct arena a = {};
     struct state s;
     struct catalog copy = {.index = 0}, restored = {.index = 1};
     APPLY(f, put("db", "one"));
@@ -186,7 +186,7 @@ static void a_snapshot_and_a_backup_bring_them(void **state)
     assert_int_equal(catalog_import(&copy, &s, NULL).code, STATUS_OK);
     assert_int_equal(catalog_digest(&copy), catalog_digest(&f->catalog));
     expect_secret(&copy, "f", "two");
-    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){0}, NULL)));
+    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){}, NULL)));
     expect_secret(&restored, "f", "two");
     assert_int_equal(secret_version_find(secrets_find(&restored.secrets, "db"), 0)->index, 1);
     s.secrets[0].versions[1].version = 1;

@@ -65,7 +65,7 @@ static size_t bytes_held(const struct series *s)
 static void a_busy_week_adds_up_in_every_tier_within_12_kib(void **state)
 {
     (void)state;
-    struct series s = {0};
+    struct series s = {};
     struct series_step step = {.values = {[SERIES_CALLS] = 500,
                                           [SERIES_FAILURES] = 1,
                                           [SERIES_CPU_USED] = 350 * SERIES_STEP_MS,
@@ -97,7 +97,7 @@ static void a_busy_week_adds_up_in_every_tier_within_12_kib(void **state)
 static void rare_steps_are_counted_once_however_far_apart(void **state)
 {
     (void)state;
-    struct series s = {0};
+    struct series s = {};
     uint64_t number = FIRST, all = 0;
     for (uint64_t gap = 1; number + gap < FIRST + WEEK_STEPS; gap += gap / 2 + 1) {
         number += gap;
@@ -117,7 +117,7 @@ static void rare_steps_are_counted_once_however_far_apart(void **state)
 static void a_longer_step_has_the_median_of_most_calls(void **state)
 {
     (void)state;
-    struct series s = {0};
+    struct series s = {};
     put_calls(&s, FIRST, 1, 2000000);
     put_calls(&s, FIRST + 1, 50, 5);
     assert_int_equal(percentile_of(&read_tier(&s, 1, FIRST + 1)->steps[0], 50), 5);
@@ -135,7 +135,7 @@ static void the_percentiles_of_every_tier_are_those_of_its_calls(void **state)
 {
     (void)state;
     static uint64_t all_us[WEEK_STEPS];
-    struct series s = {0};
+    struct series s = {};
     uint64_t random = 1;
     for (size_t k = 0; k < WEEK_STEPS; k++) {
         random = random * UINT64_C(6364136223846793005) + 1;
@@ -193,7 +193,7 @@ static void buckets_keep_their_bytes_and_their_bounds(void **state)
 static void the_parts_of_a_step_add_up(void **state)
 {
     (void)state;
-    struct series s = {0};
+    struct series s = {};
     for (uint64_t number = FIRST; number < FIRST + 12; number++) {
         put_calls(&s, number, 1, 5);
         put_calls(&s, number, 300, 5);
@@ -207,7 +207,7 @@ static void the_parts_of_a_step_add_up(void **state)
 static void an_old_step_is_ignored_unless_the_clock_was_wrong(void **state)
 {
     (void)state;
-    struct series s = {0};
+    struct series s = {};
     put_calls(&s, FIRST, 1, 0);
     put_calls(&s, FIRST - 1, 2, 0);
     put_calls(&s, FIRST - SERIES_STEPS_MAX + 1, 3, 0);
@@ -235,8 +235,8 @@ static void a_step_keeps_its_bytes_and_skips_unknown_values(void **state)
 static void a_failed_copy_leaves_the_series_unchanged(void **state)
 {
     (void)state;
-    struct series from = {0}, to = {0};
-    struct buffer encoded = {0};
+    struct series from = {}, to = {};
+    struct buffer encoded = {};
     put_calls(&from, FIRST, 1, 0);
     put_calls(&from, FIRST + 6, 2, 0);
     put_calls(&to, FIRST + 7, 9, 0);

@@ -39,7 +39,7 @@ static bool has_alert(void)
 
 static struct attempt *post_head(void)
 {
-    return stream_begin(send_as(POST, (struct id128){0}, 0), EVENTS);
+    return stream_begin(send_as(POST, (struct id128){}, 0), EVENTS);
 }
 
 static void token_send(const struct attempt *a)
@@ -171,7 +171,7 @@ static void a_stream_with_a_body_may_time_out(void **state)
     struct attempt *a = post_head();
     token_send(a);
     (void)finish(a, STATUS_TIMEOUT);
-    (void)finish(stream_begin(send_as(POST, (struct id128){0}, 0), EVENTS "x"), STATUS_TIMEOUT);
+    (void)finish(stream_begin(send_as(POST, (struct id128){}, 0), EVENTS "x"), STATUS_TIMEOUT);
     assert_int_equal(instance_of(1)->health.failures, 0);
 }
 

@@ -60,7 +60,7 @@ struct attempt *send_as(const char *payload, struct id128 instance, uint64_t ses
 
 struct attempt *send_get(void)
 {
-    return send_as(GET, (struct id128){0}, 0);
+    return send_as(GET, (struct id128){}, 0);
 }
 
 unsigned place_of(const struct attempt *a)

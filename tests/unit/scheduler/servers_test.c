@@ -6,7 +6,7 @@
 
 static void needed_instances_take_turns_and_share_the_load(void **state)
 {
-    unsigned sequential[5] = {0}, concurrent[5] = {0};
+    unsigned sequential[5] = {}, concurrent[5] = {};
     (void)state;
     serve(2, 1, 4);
     for (unsigned k = 0; k < 20; k++) {
@@ -415,7 +415,7 @@ static void the_timeout_spares_websockets_and_event_streams_of_a_get(void **stat
     const struct id128 spared[] = {stream_begin(send_get(), UPGRADED)->id,
                                    stream_begin(send_get(), EVENTS)->id};
     (void)stream_begin(send_get(), DOWNLOAD);
-    (void)stream_begin(send_as("POST / HTTP/1.1\r\n\r\n", (struct id128){0}, 0), EVENTS);
+    (void)stream_begin(send_as("POST / HTTP/1.1\r\n\r\n", (struct id128){}, 0), EVENTS);
     world_run(w, 2 * TIMEOUT_MS);
     assert_int_equal(HASH_COUNT(w->core->attempts), 2);
     assert_true(attempt_find(w->core, spared[0]) && attempt_find(w->core, spared[1]));
@@ -481,12 +481,12 @@ static void without_the_key_a_named_instance_means_nothing(void **state)
 
 static void a_session_keeps_its_instance_when_others_come(void **state)
 {
-    unsigned places[30], used[4] = {0};
+    unsigned places[30], used[4] = {};
     (void)state;
     w->spec.web_affinity = true;
     serve(2, 1, 3);
     for (unsigned k = 0; k < 30; k++) {
-        places[k] = finish(send_as(GET, (struct id128){0}, k + 1), STATUS_OK);
+        places[k] = finish(send_as(GET, (struct id128){}, k + 1), STATUS_OK);
         used[places[k]]++;
     }
     assert_true(used[1] > 0 && used[2] > 0 && used[3] > 0);
@@ -495,7 +495,7 @@ static void a_session_keeps_its_instance_when_others_come(void **state)
     agent_ready(w, 1, 4);
     assert_int_equal(function()->side->ready, 4);
     for (unsigned k = 0; k < 30; k++) {
-        assert_int_equal(finish(send_as(GET, (struct id128){0}, k + 1), STATUS_OK), places[k]);
+        assert_int_equal(finish(send_as(GET, (struct id128){}, k + 1), STATUS_OK), places[k]);
     }
 }
 

@@ -20,7 +20,7 @@ static int64_t share_for(int k)
 static void a_level_is_overestimated_by_an_eighth_at_most(void **state)
 {
     (void)state;
-    struct share_sums s = {0};
+    struct share_sums s = {};
     for (int k = 0; k < FUNCTIONS; k++) {
         share_sums_change(&s, none, (struct share_parts){.first = share_for(k)});
     }
@@ -49,8 +49,8 @@ static int64_t count_through(const struct share_parts *all, int64_t level)
 static void only_surplus_instances_up_to_the_level_count(void **state)
 {
     (void)state;
-    struct share_sums s = {0};
-    struct share_parts all[FUNCTIONS] = {{0}};
+    struct share_sums s = {};
+    struct share_parts all[FUNCTIONS] = {};
     for (int k = 0; k < 10 * FUNCTIONS; k++) {
         const int64_t step = 1 + share_for(k % (3 * FUNCTIONS / 2) % FUNCTIONS);
         const struct share_parts to = {.surplus = step * (k % 23) / 2, .step = step};
@@ -66,7 +66,7 @@ static void only_surplus_instances_up_to_the_level_count(void **state)
 static void the_largest_share_is_added_and_removed(void **state)
 {
     (void)state;
-    struct share_sums s = {0};
+    struct share_sums s = {};
     const struct share_parts parts = {
         .first = SHARE_MAX, .base = SHARE_MAX, .surplus = SHARE_MAX, .step = SHARE_MAX - 1};
     share_sums_change(&s, none, parts);
@@ -75,7 +75,7 @@ static void the_largest_share_is_added_and_removed(void **state)
     assert_int_equal(share_levels_through(&s.surplus, 2 * SHARE_MAX), SHARE_MAX);
     share_sums_change(&s, parts, none);
     assert_int_equal(s.base + share_levels_through(&s.surplus, 2 * SHARE_MAX), 0);
-    assert_memory_equal(&s.first, &(struct share_tree){0}, sizeof s.first);
+    assert_memory_equal(&s.first, &(struct share_tree){}, sizeof s.first);
     const size_t nodes = s.surplus.count;
     share_sums_change(&s, none, (struct share_parts){.surplus = 1, .step = 1});
     assert_int_equal(s.surplus.count, nodes);

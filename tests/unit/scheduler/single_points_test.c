@@ -40,7 +40,7 @@ static int setup(void **state)
 
 static void expect_points(struct world *w, const char *expected)
 {
-    struct arena a = {0};
+    struct arena a = {};
     char names[400];
     const struct single_point *list = single_points_find(w->core, &facts, &a);
     single_points_name(list, names, sizeof names);
@@ -228,7 +228,7 @@ static void a_long_summary_ends_between_clauses(void **state)
     daemons[H1].name = "a-machine-with-the-longest-name-that-a-scheduler-can-have-no-01";
     daemons[H2].name = "a-machine-with-the-longest-name-that-a-scheduler-can-have-no-02";
     daemons[H3].votes = false;
-    struct arena a = {0};
+    struct arena a = {};
     single_points_describe(single_points_find(((struct world *)*state)->core, &facts, &a), clause);
     arena_close(&a);
     assert_non_null(strstr(clause, "no-01 has schedulers that the quorum needs, and more"));

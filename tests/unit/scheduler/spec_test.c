@@ -420,7 +420,7 @@ static void a_slow_rate_loses_no_fractions(void **state)
 {
     (void)state;
     const struct function_spec spec = {.rate_milli = 1, .rate_rest = 944444}; /* 7/h */
-    struct job_bucket bucket = {0};
+    struct job_bucket bucket = {};
     unsigned taken = 0;
     for (uint64_t ms = 1; ms <= 10 * 3600 * 1000; ms += 700) {
         taken += bucket_take(&bucket, spec_rate_nano(&spec), 1, ms * 1000);

@@ -96,9 +96,9 @@ static void unmapping_and_suspension_act_at_once(void **state)
 static void a_replay_is_refused_by_a_replica_from_a_snapshot(void **state)
 {
     (void)state;
-    struct arena a = {0};
+    struct arena a = {};
     struct state s;
-    struct catalog copy = {0};
+    struct catalog copy = {};
     IS(OK, login("bob", "1", "sre"));
     assert_true(status_is_ok(catalog_export(&catalog, &a, &s)));
     assert_true(status_is_ok(catalog_import(&copy, &s, &said)));

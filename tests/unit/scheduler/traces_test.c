@@ -38,7 +38,7 @@ static void spawn_traced(struct world *w, const char *key, const char *context)
 static size_t stored_bytes(struct world *w, unsigned invocation)
 {
     const struct job_table *t = &core_catalog(w->core)->jobs;
-    struct arena a = {0};
+    struct arena a = {};
     struct state_job s;
     jobs_content(t, jobs_find(t, invocation_n(w, invocation)), &a, &s);
     arena_close(&a);
@@ -93,9 +93,9 @@ static void a_leader_from_a_snapshot_has_the_context(void **state)
 {
     struct world *w = *state;
     spawn_traced(w, "", CONTEXT);
-    struct buffer whole = {0};
+    struct buffer whole = {};
     world_snapshot(w, &whole);
-    struct world *other = world_new(&(struct core_config){0});
+    struct world *other = world_new(&(struct core_config){});
     assert_int_equal(
         core_restore(other->core, other->now, bytes_of(whole.data, whole.size), NULL).code,
         STATUS_OK);

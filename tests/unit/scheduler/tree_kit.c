@@ -37,7 +37,7 @@ void deploy(struct function f)
         .type = COMMAND_DEPLOY,
         .command_deploy = {.spec = &spec,
                            .revision = world_revision(f.revision != 0 ? f.revision : 1),
-                           .steps = &(struct release_step){0},
+                           .steps = &(struct release_step){},
                            .steps_count = f.canary,
                            .hold = f.canary,
                            .application = f.application,

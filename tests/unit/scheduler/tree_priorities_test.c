@@ -183,7 +183,7 @@ static void child_passes_a_claim_that_has_not_paused_its_parent(void)
     assert_true(quota_allows(w->core, child));
     assert_false(node_is_reserved(w->core, w->now, parent->instances->node, child));
     parent->instances->waiting--;
-    child->awaited = (struct awaited){0};
+    child->awaited = (struct awaited){};
 }
 
 static void a_first_child_passes_a_reservation_that_waits_for_its_parent(void **state)
@@ -208,11 +208,11 @@ static void only_a_higher_priority_makes_a_deploy_give_up_a_second_instance(void
     struct function_state *f = function_state_find(w->core, "deployed");
     struct capacity_scope *quota = &f->space->scope;
     f->replacing = true;
-    claim_grant(f, quota, (struct resources){0}, 0);
-    claim_grant(function_state_find(w->core, "child"), quota, (struct resources){0}, 0);
+    claim_grant(f, quota, (struct resources){}, 0);
+    claim_grant(function_state_find(w->core, "child"), quota, (struct resources){}, 0);
     assert_true(f->replacing);
-    claim_grant(f, quota, (struct resources){0}, 0);
-    claim_grant(function_state_find(w->core, "urgent"), quota, (struct resources){0}, 0);
+    claim_grant(f, quota, (struct resources){}, 0);
+    claim_grant(function_state_find(w->core, "urgent"), quota, (struct resources){}, 0);
     assert_false(f->replacing);
     scope_release(quota);
 }
@@ -225,7 +225,7 @@ static void a_deploy_goes_on_if_woken_instances_take_its_cpu(void **state)
     user_calls("woken", NULL);
     struct function_state *f = function_state_find(w->core, "deployed");
     f->replacing = true;
-    claim_grant(f, &running("woken")->instance->node->scope, (struct resources){0}, 0);
+    claim_grant(f, &running("woken")->instance->node->scope, (struct resources){}, 0);
     claim_expire(w->now, f);
     assert_false(f->replacing);
 }
@@ -241,7 +241,7 @@ static void a_child_does_not_borrow_the_quota_that_was_freed_for_another(void **
     calls(running("parent"), "child");
     const struct function_state *child = function_state_find(w->core, "child");
     assert_true(quota_allows(w->core, child));
-    claim_grant(function_state_find(w->core, "urgent"), &child->space->scope, (struct resources){0},
+    claim_grant(function_state_find(w->core, "urgent"), &child->space->scope, (struct resources){},
                 0);
     assert_false(quota_allows(w->core, child));
     scope_release(&child->space->scope);

@@ -224,7 +224,7 @@ static void an_adopted_root_keeps_the_side_of_its_children(void **state)
     (void)awaits(root, "leaf", 0);
     assert_non_null(attempt_on("leaf", 2));
     finish(attempt_on("leaf", 2));
-    root->release.tag = (struct release_tag){0};
+    root->release.tag = (struct release_tag){};
     root->attempt_term--;
     calls(root, "leaf");
     assert_non_null(attempt_on("leaf", 2));

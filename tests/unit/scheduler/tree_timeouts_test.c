@@ -55,7 +55,7 @@ static void parent_times_out(void)
 
 static void expect_parent(uint32_t failures, const char *message)
 {
-    struct arena a = {0};
+    struct arena a = {};
     struct state_job s;
     jobs_content(&w->core->catalog.jobs, parent, &a, &s);
     const char *cause = strstr(s.message, "its children");

@@ -241,7 +241,7 @@ static void on_refused(void *data, struct status s, const char *message, uint64_
 static void what_the_version_does_not_have_is_not_proposed(void **state)
 {
     struct world *w = *state;
-    struct refusal r = {0};
+    struct refusal r = {};
     const struct command c = {.type = COMMAND_CLUSTER_VERSION,
                               .command_cluster_version = {.version = NEW}};
     members_are(w, new2, old3);
@@ -274,9 +274,9 @@ static void a_snapshot_carries_it(void **state)
     const struct command c = {.type = COMMAND_CLUSTER_VERSION,
                               .command_cluster_version = {.version = NEW}};
     assert_int_equal(world_apply(w, &c).code, STATUS_OK);
-    struct buffer whole = {0};
+    struct buffer whole = {};
     world_snapshot(w, &whole);
-    const struct core_config config = {0};
+    const struct core_config config = {};
     struct world *other = world_new_empty(&config);
     assert_int_equal(
         core_restore(other->core, other->now, bytes_of(whole.data, whole.size), NULL).code,
@@ -289,7 +289,7 @@ static void a_snapshot_carries_it(void **state)
 
 static int setup_empty(void **state)
 {
-    *state = world_new_empty(&(struct core_config){0});
+    *state = world_new_empty(&(struct core_config){});
     return 0;
 }
 

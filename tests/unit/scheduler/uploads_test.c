@@ -330,7 +330,7 @@ static void chunks_in_progress_leave_capacity(void **state)
 static struct digest list_of_one(struct digest chunk, bool by_content)
 {
     struct image_chunk only = {.digest = chunk, .size = BYTES};
-    struct buffer list = {0};
+    struct buffer list = {};
     struct digest d;
     assert_int_equal(
         image_map_list(&(struct image_map){BYTES, by_content, &only, 1}, 0, &list).code, STATUS_OK);

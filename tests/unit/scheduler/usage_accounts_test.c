@@ -21,7 +21,7 @@ static void big_register(struct world *w, struct instance_report *instances, siz
 {
     struct attempt_report call = {.invocation = {7, 7},
                                   .attempt = 1,
-                                  .instance = count > 0 ? instances->instance : (struct id128){0}};
+                                  .instance = count > 0 ? instances->instance : (struct id128){}};
     const struct message m = {.type = MESSAGE_NODE_REGISTER,
                               .term = w->core->term,
                               .node_register = {.boot = 1,
@@ -108,7 +108,7 @@ static struct ledger_amounts committed(const struct world *w, unsigned months_ag
 {
     const struct ledger_month *m =
         usage_ledger_find(w->core->catalog.usage, ledger_month_of(w->now.unix_ms) - months_ago);
-    struct ledger_amounts sum = {{0}};
+    struct ledger_amounts sum = {};
     for (const struct ledger_namespace *n = m == NULL ? NULL : m->namespaces; n != NULL;
          n = n->hh.next) {
         for (const struct ledger_function *f = n->functions; f != NULL; f = f->hh.next) {

@@ -45,7 +45,7 @@ static size_t expect_same_after_snapshot(const struct usage_ledger *l, uint64_t 
 {
     struct arena a = {.bytes_max = SIZE_MAX / 2};
     struct state state = {.cluster_version = VERSION_LATEST, .time_ms = now_ms}, back;
-    struct buffer encoded = {0};
+    struct buffer encoded = {};
     struct usage_ledger *copy = NULL;
     assert_int_equal(usage_ledger_export(l, &a, &state).code, STATUS_OK);
     assert_int_equal(state_encode(&state, &encoded).code, STATUS_OK);
@@ -76,7 +76,7 @@ static void months_are_in_utc(void **state)
 static void a_month_is_deleted_by_cluster_time_after_13_more(void **state)
 {
     (void)state;
-    struct catalog c = {0};
+    struct catalog c = {};
     struct usage_namespace n = {.name = "ml",
                                 .functions = &(struct usage_function){.name = "f", .calls = 2},
                                 .functions_count = 1};
@@ -170,7 +170,7 @@ static void a_ledger_is_taken_in_parts(void **state)
     }
     const uint64_t digest = usage_ledger_digest(from, 1);
     for (size_t left = 100; left > 0; left = left > 7 ? left - 7 : 0) {
-        struct arena a = {0};
+        struct arena a = {};
         struct command_usage cmd;
         assert_int_equal(from->functions, left);
         usage_ledger_take(from, 7, &a, &cmd);

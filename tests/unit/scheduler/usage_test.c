@@ -208,7 +208,7 @@ static void percentiles_are_a_sixteenth_off_at_most(void **state)
 {
     (void)state;
     for (uint64_t us = 1; us <= UINT32_MAX; us += us / 7 + 1) {
-        struct usage_spread s = {0};
+        struct usage_spread s = {};
         usage_spread_add(&s, us, 99);
         usage_spread_add(&s, UINT64_MAX, 1);
         assert_in_range(usage_spread_percentile(&s, 99), us - us / 16, us + us / 16);

@@ -55,7 +55,7 @@ static void a_burst_gets_two_starts_per_processor(void **state)
 static void a_node_of_unknown_processors_gets_all_starts_at_once(void **state)
 {
     struct world *w = *state;
-    node_returns(w, &(struct node_register){0});
+    node_returns(w, &(struct node_register){});
     forget_lines(w);
     calls(w, 1, "herd", 3);
     expect(w, "a1 start i1 herd\na1 start i2 herd\na1 start i3 herd\n");
@@ -140,7 +140,7 @@ static void an_adopted_start_counts_in_the_wave(void **state)
                                       report_n(w, 2, INSTANCE_STARTING)};
     node_returns(
         w, &(struct node_register){.processors = 1, .instances = found, .instances_count = 2});
-    user_spawn(w, 1, 1, &(struct spawn){0});
+    user_spawn(w, 1, 1, &(struct spawn){});
     calls(w, 2, "f", 2);
     forget_lines(w);
     world_run(w, 100);

@@ -432,7 +432,7 @@ static void the_body_escapes_slacks_markup(void **state)
                      .command = "skep alerts"},
                     {.id = "calls_fail/ml/f", .space = {"ml"}, .ended = true}},
         .count = 2};
-    struct buffer body = {0};
+    struct buffer body = {};
     (void)state;
     assert_true(status_is_ok(webhook_request_body(&post, "prod", &body)));
     assert_true(status_is_ok(buffer_append(&body, "", 1)));
@@ -501,9 +501,9 @@ static void a_bad_url_is_refused_without_being_repeated(void **state)
 static void a_snapshot_has_gateways_urls_and_posted_alerts(void **state)
 {
     struct world *w = *state;
-    struct arena a = {0};
+    struct arena a = {};
     struct state s;
-    struct catalog copy = {0};
+    struct catalog copy = {};
     gateway_up(w);
     node_lose(w);
     assert_true(status_is_ok(catalog_export(core_catalog(w->core), &a, &s)));

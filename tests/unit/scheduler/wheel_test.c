@@ -42,7 +42,7 @@ static void an_entry_is_never_seen_early_and_at_most_a_slot_late(void **state)
                                   3 * (uint64_t)ROUND_US + 77};
     for (size_t i = 0; i < sizeof deadlines / sizeof deadlines[0]; i++) {
         wheel_init(&wheel, 0);
-        struct wheel_entry e = {0};
+        struct wheel_entry e = {};
         wheel_add(&wheel, &e, deadlines[i]);
         for (uint64_t now = 0; now < deadlines[i]; now += WHEEL_SLOT_US / 2) {
             assert_null(wheel_expired(&wheel, now));
@@ -58,7 +58,7 @@ static void an_entry_is_never_seen_early_and_at_most_a_slot_late(void **state)
 static void a_deadline_in_the_past_is_seen_at_once(void **state)
 {
     (void)state;
-    struct wheel_entry e = {0};
+    struct wheel_entry e = {};
     assert_null(wheel_expired(&wheel, 10 * (uint64_t)ROUND_US));
     wheel_add(&wheel, &e, 5);
     assert_ptr_equal(wheel_expired(&wheel, 10 * (uint64_t)ROUND_US), &e);
@@ -67,7 +67,7 @@ static void a_deadline_in_the_past_is_seen_at_once(void **state)
 static void entries_of_one_slot_come_in_the_order_they_went_in(void **state)
 {
     (void)state;
-    struct wheel_entry a = {0}, b = {0}, c = {0};
+    struct wheel_entry a = {}, b = {}, c = {};
     wheel_add(&wheel, &a, 100);
     wheel_add(&wheel, &b, 100);
     wheel_add(&wheel, &c, 100);
@@ -80,7 +80,7 @@ static void entries_of_one_slot_come_in_the_order_they_went_in(void **state)
 static void earlier_slots_come_first(void **state)
 {
     (void)state;
-    struct wheel_entry late = {0}, early = {0};
+    struct wheel_entry late = {}, early = {};
     wheel_add(&wheel, &late, 50 * WHEEL_SLOT_US);
     wheel_add(&wheel, &early, 2 * WHEEL_SLOT_US);
     assert_ptr_equal(wheel_expired(&wheel, 60 * WHEEL_SLOT_US), &early);
@@ -90,7 +90,7 @@ static void earlier_slots_come_first(void **state)
 static void an_entry_of_a_later_round_waits_for_it(void **state)
 {
     (void)state;
-    struct wheel_entry now = {0}, later = {0};
+    struct wheel_entry now = {}, later = {};
     wheel_add(&wheel, &later, 5 * WHEEL_SLOT_US + (uint64_t)ROUND_US);
     wheel_add(&wheel, &now, 5 * WHEEL_SLOT_US);
     assert_ptr_equal(wheel_expired(&wheel, 10 * WHEEL_SLOT_US), &now);
@@ -116,7 +116,7 @@ static void after_a_long_pause_everything_due_is_seen(void **state)
 static void a_removed_entry_is_not_seen(void **state)
 {
     (void)state;
-    struct wheel_entry a = {0}, b = {0};
+    struct wheel_entry a = {}, b = {};
     wheel_add(&wheel, &a, 100);
     wheel_add(&wheel, &b, 100);
     wheel_remove(&a);

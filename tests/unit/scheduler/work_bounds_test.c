@@ -261,7 +261,7 @@ static void a_namespace_leaves_memory_for_others(void **state)
     assert_true(shows(w, "why", "shop/f", "limit of stored invocations"));
     assert_false(shows(w, "why", "bank/f", "limit of stored invocations"));
 
-    struct buffer state_bytes = {0};
+    struct buffer state_bytes = {};
     world_snapshot(w, &state_bytes);
     world_follow(w, "");
     assert_true(status_is_ok(
@@ -388,7 +388,7 @@ static struct id128 put_file(struct world *w, uint8_t content)
 static enum status_code output_check(struct world *w, struct id128 invocation, uint64_t bytes)
 {
     struct errmsg msg;
-    return core_output_check(w->core, w->now, invocation, bytes, &(struct core_storing){0}, &msg)
+    return core_output_check(w->core, w->now, invocation, bytes, &(struct core_storing){}, &msg)
         .code;
 }
 
@@ -403,14 +403,14 @@ static void a_namespace_leaves_payload_files_for_others(void **state)
         input_check(w, "shop/f", (struct core_storing){11 * MIB, 11 * MIB, 11}, &msg).code,
         STATUS_LIMIT);
     uint8_t files = 1;
-    struct id128 last = {0};
-    while (status_is_ok(input_check(w, "shop/f", (struct core_storing){0}, &msg))) {
+    struct id128 last = {};
+    while (status_is_ok(input_check(w, "shop/f", (struct core_storing){}, &msg))) {
         last = put_file(w, ++files);
     }
     assert_int_equal(files, 11);
     assert_string_equal(msg.text,
                         "namespace shop has reached its share of limits.payloads (11 of 16 MiB)");
-    assert_true(status_is_ok(input_check(w, "bank/f", (struct core_storing){0}, &msg)));
+    assert_true(status_is_ok(input_check(w, "bank/f", (struct core_storing){}, &msg)));
     assert_int_equal(output_check(w, last, MIB), STATUS_OK);
     assert_int_equal(output_check(w, last, 4 * MIB), STATUS_LIMIT);
 }
@@ -442,7 +442,7 @@ static void a_large_spawn_is_checked_against_the_queue_limits_first(void **state
     w->spec.durable_queue_max = 1;
     world_deploy(w, "bank/f", 2);
     assert_true(spawns(w, 1, "bank/f", 1));
-    assert_int_equal(input_check(w, "bank/f", (struct core_storing){0}, &msg).code, STATUS_LIMIT);
+    assert_int_equal(input_check(w, "bank/f", (struct core_storing){}, &msg).code, STATUS_LIMIT);
     assert_non_null(strstr(msg.text, "limits.queue"));
 }
 

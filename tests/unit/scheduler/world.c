@@ -448,7 +448,7 @@ struct world *world_new(const struct core_config *config)
 
 int world_setup(void **state)
 {
-    const struct core_config config = {0};
+    const struct core_config config = {};
     *state = world_new(&config);
     return 0;
 }
@@ -482,7 +482,7 @@ int world_teardown(void **state)
 void world_commit(struct world *w)
 {
     for (size_t k = 0; k < w->pending_count; k++) {
-        struct arena a = {0};
+        struct arena a = {};
         struct command cmd;
         struct pending_proposal p = w->pending[k];
         assert_int_equal(
@@ -674,7 +674,7 @@ void agent_register(struct world *w, unsigned n, const struct node_register *r)
 
 void agent_register_empty(struct world *w, unsigned n)
 {
-    const struct node_register r = {0};
+    const struct node_register r = {};
     agent_register(w, n, &r);
 }
 
@@ -784,7 +784,7 @@ void have_warm(struct world *w)
 
 void world_snapshot(struct world *w, struct buffer *out)
 {
-    struct parts parts = {0};
+    struct parts parts = {};
     struct core_pin *pin = core_pin(w->core);
     assert_non_null(pin);
     assert_int_equal(core_pin_encode(pin, &parts).code, STATUS_OK);

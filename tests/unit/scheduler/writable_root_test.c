@@ -61,7 +61,7 @@ static bool deploy_warns(struct world *w)
 {
     struct function_spec spec = {.cpu_millis = 100};
     const struct command cmd = {.type = COMMAND_DEPLOY, .command_deploy = {.spec = &spec}};
-    struct buffer encoded = {0};
+    struct buffer encoded = {};
     char text[512];
     assert_true(status_is_ok(command_encode(&cmd, &encoded)) && 2 * encoded.size < sizeof text);
     hex_format(bytes_of(encoded.data, encoded.size), text);

@@ -76,7 +76,7 @@ static const struct bytes wrapped = {(const uint8_t *)"wrapped", 7};
 /* Three parts of different bytes, the first two full. */
 static struct parts plain_parts(void)
 {
-    struct parts p = {0};
+    struct parts p = {};
     static uint8_t block[PARTS_BYTES];
     for (int i = 0; i < 3; i++) {
         memset(block, 'a' + i, sizeof block);
@@ -88,7 +88,7 @@ static struct parts plain_parts(void)
 
 static struct buffer joined(const struct parts *p)
 {
-    struct buffer all = {0};
+    struct buffer all = {};
     for (size_t i = 0; i < p->count; i++) {
         assert_true(status_is_ok(buffer_append(&all, p->items[i].data, p->items[i].size)));
     }
@@ -98,7 +98,7 @@ static struct buffer joined(const struct parts *p)
 
 static struct buffer sealed_snapshot(uint32_t key)
 {
-    struct parts plain = plain_parts(), sealed = {0};
+    struct parts plain = plain_parts(), sealed = {};
     assert_true(status_is_ok(snapshot_seal(ring, key, wrapped, &plain, &sealed)));
     assert_int_equal(plain.count, 0);
     struct buffer all = joined(&sealed);
@@ -120,7 +120,7 @@ static void a_snapshot_opens_whole(void **state)
 {
     (void)state;
     struct parts plain = plain_parts();
-    struct buffer expected = joined(&plain), sealed = sealed_snapshot(1), got = {0};
+    struct buffer expected = joined(&plain), sealed = sealed_snapshot(1), got = {};
     struct snapshot_head head;
     assert_true(snapshot_is_sealed(whole(&sealed)));
     assert_true(status_is_ok(snapshot_head_read(whole(&sealed), &head, NULL)));
@@ -144,7 +144,7 @@ static void two_snapshots_of_one_state_share_nothing(void **state)
     assert_int_equal(a.size, b.size);
     assert_memory_not_equal(a.data + head + 4, b.data + head + 4, 64);
     /* Parts of one do not open in the other. */
-    struct buffer got = {0};
+    struct buffer got = {};
     memcpy(b.data + head, a.data + head, a.size - head);
     assert_int_equal(opened(whole(&b), &got).code, STATUS_CORRUPT);
     buffer_close(&a);
@@ -170,7 +170,7 @@ static struct bytes part_at(const struct buffer *sealed, size_t part)
 static void parts_cannot_change_places(void **state)
 {
     (void)state;
-    struct buffer sealed = sealed_snapshot(1), got = {0};
+    struct buffer sealed = sealed_snapshot(1), got = {};
     struct bytes first = part_at(&sealed, 0), second = part_at(&sealed, 1);
     assert_int_equal(first.size, second.size);
     uint8_t *kept = mem_must(mem_dup(first.data, first.size));
@@ -186,7 +186,7 @@ static void parts_cannot_change_places(void **state)
 static void parts_cannot_be_left_out_or_repeated(void **state)
 {
     (void)state;
-    struct buffer sealed = sealed_snapshot(1), got = {0};
+    struct buffer sealed = sealed_snapshot(1), got = {};
     struct bytes last = part_at(&sealed, 2);
     size_t before = sealed.size;
     sealed.size -= last.size;
@@ -207,8 +207,8 @@ static void parts_cannot_be_left_out_or_repeated(void **state)
 static void each_changed_byte_of_a_small_snapshot_is_found(void **state)
 {
     (void)state;
-    struct parts plain = {0}, sealed = {0};
-    struct buffer got = {0};
+    struct parts plain = {}, sealed = {};
+    struct buffer got = {};
     assert_true(status_is_ok(buffer_append(parts_next(&plain), "state", 5)));
     assert_true(status_is_ok(snapshot_seal(ring, 1, wrapped, &plain, &sealed)));
     struct buffer all = joined(&sealed);
@@ -233,7 +233,7 @@ static void each_changed_byte_of_a_small_snapshot_is_found(void **state)
 static void a_snapshot_needs_its_key(void **state)
 {
     (void)state;
-    struct buffer sealed = sealed_snapshot(2), got = {0};
+    struct buffer sealed = sealed_snapshot(2), got = {};
     struct keyring *mine = ring, *foreign = keyring_new();
     assert_true(status_is_ok(keyring_put(foreign, 1, &one)));
     ring = foreign;
@@ -242,7 +242,7 @@ static void a_snapshot_needs_its_key(void **state)
     assert_int_equal(opened(whole(&sealed), &got).code, STATUS_CORRUPT);
     ring = mine;
     keyring_free(foreign);
-    struct parts plain = plain_parts(), out = {0};
+    struct parts plain = plain_parts(), out = {};
     assert_int_equal(snapshot_seal(ring, 3, wrapped, &plain, &out).code, STATUS_NOT_FOUND);
     assert_int_equal(plain.count, 0);
     parts_close(&out);
@@ -255,7 +255,7 @@ static void sealing_a_snapshot_survives_want_of_memory(void **state)
     (void)state;
     unsigned delivered = 1;
     for (unsigned delay = 0; delivered > 0; delay++) {
-        struct parts plain = plain_parts(), sealed = {0};
+        struct parts plain = plain_parts(), sealed = {};
         mem_fault(delay, 1);
         struct status s = snapshot_seal(ring, 1, wrapped, &plain, &sealed);
         delivered = mem_fault_clear();
@@ -278,7 +278,7 @@ static void seal_payload(const char *text, struct buffer *data, struct buffer *k
 static void a_payload_opens_with_its_key_file(void **state)
 {
     (void)state;
-    struct buffer data = {0}, key = {0}, plain = {0};
+    struct buffer data = {}, key = {}, plain = {};
     seal_payload("payload", &data, &key);
     assert_int_equal(data.size, 7 + PAYLOAD_SEAL_EXTRA_BYTES);
     assert_int_equal(key.size, PAYLOAD_KEY_BYTES);
@@ -292,7 +292,7 @@ static void a_payload_opens_with_its_key_file(void **state)
 static void a_payload_opens_after_rotation(void **state)
 {
     (void)state;
-    struct buffer data = {0}, key = {0}, plain = {0};
+    struct buffer data = {}, key = {}, plain = {};
     seal_payload("payload", &data, &key);
     assert_true(status_is_ok(keyring_put(ring, 3, &one)));
     assert_true(status_is_ok(payload_open(ring, &digest_a, whole(&data), whole(&key), &plain)));
@@ -304,7 +304,7 @@ static void a_payload_opens_after_rotation(void **state)
 static void each_changed_byte_of_a_payloads_files_is_found(void **state)
 {
     (void)state;
-    struct buffer data = {0}, key = {0}, plain = {0};
+    struct buffer data = {}, key = {}, plain = {};
     seal_payload("payload", &data, &key);
     for (size_t i = 0; i < data.size; i++) {
         data.data[i] ^= 0x10;
@@ -335,7 +335,7 @@ static void each_changed_byte_of_a_payloads_files_is_found(void **state)
 static void a_payload_is_not_another(void **state)
 {
     (void)state;
-    struct buffer data = {0}, key = {0}, data_2 = {0}, key_2 = {0}, plain = {0};
+    struct buffer data = {}, key = {}, data_2 = {}, key_2 = {}, plain = {};
     seal_payload("payload", &data, &key);
     seal_payload("payload", &data_2, &key_2);
     assert_memory_not_equal(data.data + 5, data_2.data + 5, data.size - 5);
@@ -354,7 +354,7 @@ static void without_a_data_key_no_payload_is_taken(void **state)
 {
     (void)state;
     struct keyring *empty = keyring_new();
-    struct buffer data = {0}, key = {0}, plain = {0};
+    struct buffer data = {}, key = {}, plain = {};
     assert_int_equal(payload_seal(empty, &digest_a, bytes_of("x", 1), &data, &key).code,
                      STATUS_UNAVAILABLE);
     assert_int_equal(data.size + key.size, 0);
@@ -372,7 +372,7 @@ static void sealing_a_payload_survives_want_of_memory(void **state)
     (void)state;
     unsigned delivered = 1;
     for (unsigned delay = 0; delivered > 0; delay++) {
-        struct buffer data = {0}, key = {0};
+        struct buffer data = {}, key = {};
         mem_fault(delay, 1);
         struct status s = payload_seal(ring, &digest_a, bytes_of("x", 1), &data, &key);
         delivered = mem_fault_clear();
@@ -387,7 +387,7 @@ static void sealing_a_payload_survives_want_of_memory(void **state)
 static void a_shredded_key_is_overwritten_and_gone(void **state)
 {
     (void)state;
-    struct buffer data = {0}, key = {0};
+    struct buffer data = {}, key = {};
     uint8_t left[2 * PAYLOAD_KEY_BYTES];
     seal_payload("payload", &data, &key);
     put_file(file, key.data, key.size);
@@ -405,7 +405,7 @@ static void a_shredded_key_is_overwritten_and_gone(void **state)
 static void a_shredded_key_is_no_later_version(void **state)
 {
     (void)state;
-    struct buffer data = {0}, key = {0}, plain = {0};
+    struct buffer data = {}, key = {}, plain = {};
     uint8_t left[PAYLOAD_KEY_BYTES];
     seal_payload("payload", &data, &key);
     put_file(file, key.data, key.size);
@@ -459,7 +459,7 @@ static void a_wrapped_key_opens_under_its_cluster_key_alone(void **state)
 {
     (void)state;
     struct cluster_key *c = new_key(file), *again = key_at(file), *d = new_key(other);
-    struct buffer out = {0};
+    struct buffer out = {};
     struct seal_key key;
     struct errmsg msg = {.text = ""};
     assert_int_equal(strlen(cluster_key_fingerprint(c)), WRAP_FINGERPRINT_BYTES - 1);
@@ -577,7 +577,7 @@ static void only_the_three_forms_are_taken(void **state)
 static void the_keys_file_holds_what_was_written_last(void **state)
 {
     (void)state;
-    struct buffer got = {0};
+    struct buffer got = {};
     struct stat st;
     assert_int_equal(keys_file_read(file, &got, NULL).code, STATUS_NOT_FOUND);
     assert_true(status_is_ok(keys_file_write(file, bytes_of("first", 5), NULL)));
@@ -604,7 +604,7 @@ static void a_damaged_keys_file_is_told_from_a_foreign_one(void **state)
 {
     (void)state;
     uint8_t bytes[128];
-    struct buffer got = {0};
+    struct buffer got = {};
     struct errmsg msg = {.text = ""};
     assert_true(status_is_ok(keys_file_write(file, bytes_of("content", 7), NULL)));
     size_t size = get_file(file, bytes, sizeof bytes);

@@ -28,7 +28,7 @@ static struct bytes of(const char *t)
 
 static struct buffer sealed_text(struct sealer *s)
 {
-    struct buffer out = {0};
+    struct buffer out = {};
     assert_true(status_is_ok(sealer_seal(s, 7, &one, of("log"), of(text), &out)));
     return out;
 }
@@ -37,7 +37,7 @@ static void what_is_sealed_opens(void **state)
 {
     (void)state;
     struct sealer *s = sealer_new();
-    struct buffer sealed = sealed_text(s), plain = {0};
+    struct buffer sealed = sealed_text(s), plain = {};
     assert_int_equal(sealed.size, sizeof text - 1 + SEAL_EXTRA_BYTES);
     assert_int_equal(seal_key_id(bytes_of(sealed.data, sealed.size)), 7);
     assert_true(
@@ -59,7 +59,7 @@ static void golden_bytes_open(void **state)
         0x55, 0xbe, 0x8e, 0xd9, 0xc4, 0xd6, 0xf2, 0x7b, 0x86, 0x23, 0xcb, 0x2f,
     };
     struct sealer *s = sealer_new();
-    struct buffer plain = {0};
+    struct buffer plain = {};
     assert_true(
         status_is_ok(sealer_open(s, &one, of("log"), bytes_of(golden, sizeof golden), &plain)));
     assert_true(bytes_equal(bytes_of(plain.data, plain.size), of("golden")));
@@ -71,7 +71,7 @@ static void an_empty_text_is_sealed_too(void **state)
 {
     (void)state;
     struct sealer *s = sealer_new();
-    struct buffer sealed = {0}, plain = {0};
+    struct buffer sealed = {}, plain = {};
     assert_true(status_is_ok(sealer_seal(s, 1, &one, of(""), of(""), &sealed)));
     assert_true(
         status_is_ok(sealer_open(s, &one, of(""), bytes_of(sealed.data, sealed.size), &plain)));
@@ -85,7 +85,7 @@ static void each_changed_byte_is_found(void **state)
 {
     (void)state;
     struct sealer *s = sealer_new();
-    struct buffer sealed = sealed_text(s), plain = {0};
+    struct buffer sealed = sealed_text(s), plain = {};
     for (size_t i = 0; i < sealed.size; i++) {
         for (unsigned bit = 1; bit < 256; bit <<= 1) {
             sealed.data[i] ^= (uint8_t)bit;
@@ -105,7 +105,7 @@ static void each_cut_is_found(void **state)
 {
     (void)state;
     struct sealer *s = sealer_new();
-    struct buffer sealed = sealed_text(s), plain = {0};
+    struct buffer sealed = sealed_text(s), plain = {};
     for (size_t size = 0; size < sealed.size; size++) {
         struct status got = sealer_open(s, &one, of("log"), bytes_of(sealed.data, size), &plain);
         assert_int_equal(got.code, STATUS_CORRUPT);
@@ -120,7 +120,7 @@ static void another_key_or_purpose_does_not_open(void **state)
 {
     (void)state;
     struct sealer *s = sealer_new();
-    struct buffer sealed = sealed_text(s), plain = {0};
+    struct buffer sealed = sealed_text(s), plain = {};
     struct bytes all = bytes_of(sealed.data, sealed.size);
     assert_int_equal(sealer_open(s, &two, of("log"), all, &plain).code, STATUS_CORRUPT);
     assert_int_equal(sealer_open(s, &one, of("snapshot"), all, &plain).code, STATUS_CORRUPT);
@@ -135,8 +135,8 @@ static void nothing_unverified_stays_in_memory(void **state)
 {
     (void)state;
     struct sealer *s = sealer_new();
-    struct buffer sealed = sealed_text(s), plain = {0};
-    static const uint8_t zeros[sizeof text] = {0};
+    struct buffer sealed = sealed_text(s), plain = {};
+    static const uint8_t zeros[sizeof text] = {};
     sealed.data[sealed.size - 1] ^= 1;
     assert_int_equal(
         sealer_open(s, &one, of("log"), bytes_of(sealed.data, sealed.size), &plain).code,
@@ -168,7 +168,7 @@ static void out_of_memory_leaves_the_buffer_as_it_was(void **state)
 {
     (void)state;
     struct sealer *s = sealer_new();
-    struct buffer sealed = {0}, plain = {0};
+    struct buffer sealed = {}, plain = {};
     mem_fault(0, 1);
     assert_int_equal(sealer_seal(s, 1, &one, of("a"), of(text), &sealed).code, STATUS_NOMEM);
     assert_int_equal(mem_fault_clear(), 1);

@@ -23,7 +23,7 @@ static const struct snapshot_key some = {
 
 static void a_key_survives_the_round_trip(void **state)
 {
-    struct buffer json = {0};
+    struct buffer json = {};
     struct snapshot_key back;
     struct errmsg msg = {""};
     (void)state;
@@ -36,7 +36,7 @@ static void a_key_survives_the_round_trip(void **state)
 /* What older builds wrote must keep its name. */
 static void the_text_and_digest_stay(void **state)
 {
-    struct buffer json = {0};
+    struct buffer json = {};
     struct digest d;
     char hex[DIGEST_STRING_BYTES];
     struct errmsg msg = {""};
@@ -107,7 +107,7 @@ static void other_texts_are_refused(void **state)
         {"{\"format\":\"1\",\"format\":\"1\"}", "snapshot key: not a JSON object: duplicate"},
     };
     struct snapshot_key out = some;
-    struct buffer json = {0};
+    struct buffer json = {};
     struct errmsg msg = {""};
     (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
@@ -129,7 +129,7 @@ static void limits_hold(void **state)
 {
     struct snapshot_key key = some;
     struct snapshot_key back;
-    struct buffer json = {0};
+    struct buffer json = {};
     struct errmsg msg = {""};
     (void)state;
     memset(key.cpu, 1, sizeof key.cpu - 1); /* The longest that JSON makes of a part. */
@@ -155,7 +155,7 @@ static void encode_survives_oom(void **state)
     struct errmsg msg = {""};
     (void)state;
     for (unsigned delay = 0; delay < 100; delay++) {
-        struct buffer json = {0};
+        struct buffer json = {};
         mem_fault(delay, 1);
         struct status s = snapshot_key_encode(&some, &json, &msg);
         if (mem_fault_clear() == 0) {

@@ -45,7 +45,7 @@ static struct snapshot_key key_at(const struct folder *f, const char *root,
 /* Equal packages are equal wherever they lie; a function with an image sees none of them. */
 static void only_other_programs_make_another_key(void **state)
 {
-    static const struct digest none = {{0}};
+    static const struct digest none = {};
     static const struct digest image = {{2}};
     struct folder f;
     struct errmsg msg = {""};

@@ -226,7 +226,7 @@ static void of_many_small_files_not_all_are_read(void **state)
 
 static void more_files_than_allowed_are_refused(void **state)
 {
-    static const struct digest none = {{0}};
+    static const struct digest none = {};
     struct folder f;
     char path[PATH_BYTES];
     struct digest out = none;

@@ -210,7 +210,7 @@ void sample_drafts(struct snapshot_draft drafts[SAMPLE_PROCESSES])
 
 static struct buffer drafts_encode(struct snapshot_draft drafts[SAMPLE_PROCESSES])
 {
-    struct buffer out = {0};
+    struct buffer out = {};
     for (size_t i = 0; i < SAMPLE_PROCESSES; i++) {
         CHECK(status_is_ok(snapshot_draft_encode(&drafts[i], &out, NULL)));
         snapshot_draft_close(&drafts[i]);

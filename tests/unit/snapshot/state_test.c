@@ -52,7 +52,7 @@ static void a_working_set_can_be_set_and_changed(void **state)
     struct errmsg msg = {""};
     for (size_t i = 0; i < sizeof sets / sizeof sets[0]; i++) {
         size_t count = sets[i][1].count != 0 ? 2 : 1;
-        struct buffer more = {0};
+        struct buffer more = {};
         assert_true(status_is_ok(
             snapshot_state_set_ranges(bytes_of(b.data, b.size), sets[i], count, &more, &msg)));
         /* The last ones touch, or lie outside. */
@@ -288,7 +288,7 @@ static void encoding_survives_out_of_memory(void **state)
     struct errmsg msg = {""};
     sample_drafts(drafts);
     for (unsigned delay = 0;; delay++) {
-        struct buffer out = {0};
+        struct buffer out = {};
         mem_fault(delay, 1);
         struct status s = snapshot_draft_encode(&drafts[0], &out, &msg);
         unsigned hit = mem_fault_clear();

@@ -337,7 +337,7 @@ static struct status chunk_take(struct snapshot_fetch *f, uint32_t number, struc
 static size_t fetch_all(struct pair *p, const struct digest *name)
 {
     struct snapshot_fetch *f = NULL;
-    struct buffer bytes = {0};
+    struct buffer bytes = {};
     struct errmsg msg = {""};
     uint32_t number = 0;
     size_t count = 0;
@@ -381,7 +381,7 @@ static void a_fetched_snapshot_keeps_its_secret(void **state)
 {
     struct pair p;
     struct snapshot_fetch *f = NULL;
-    struct buffer manifest = {0};
+    struct buffer manifest = {};
     struct errmsg msg = {""};
     int memory = noise(1, 1);
     pair_open(&p, *state);
@@ -406,7 +406,7 @@ static void what_arrives_is_checked(void **state)
 {
     struct pair p;
     struct snapshot_fetch *f = NULL;
-    struct buffer manifest = {0}, chunk = {0};
+    struct buffer manifest = {}, chunk = {};
     struct errmsg msg = {""};
     pair_open(&p, *state);
     struct digest a = kit_put_all(p.from, "a", noise(1, 1));
