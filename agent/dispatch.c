@@ -460,10 +460,9 @@ static void on_peer_open(void *data, uint64_t peer, const char *name, const stru
     dispatch_arm(a);
 }
 
-static void on_peer_close(void *data, uint64_t peer, const char *name)
+static void on_peer_close(void *data, uint64_t peer, const char *)
 {
     struct agent *a = data;
-    (void)name;
     agent_core_peer_close(a->core, agent_now_us(), peer);
     log_index_peer_close(a->logs, peer);
     dispatch_arm(a);
@@ -819,16 +818,14 @@ static void on_message(void *data, uint64_t peer, const struct message *m)
 
 /* ---- What the parts are opened with ---- */
 
-static uint64_t env_unix_ms(void *data)
+static uint64_t env_unix_ms(void *)
 {
-    (void)data;
     return clock_unix_ms(clock_real());
 }
 
-static uint64_t env_random(void *data)
+static uint64_t env_random(void *)
 {
     uint64_t number = 0;
-    (void)data;
     return RAND_bytes((unsigned char *)&number, sizeof number) == 1 ? number : 0;
 }
 

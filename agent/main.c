@@ -473,9 +473,8 @@ static int main_walls(const struct options *o)
     return all ? EXIT_DONE : EXIT_FAILED;
 }
 
-static int main_firewall(const struct options *o)
+static int main_firewall(const struct options *)
 {
-    (void)o;
     struct firewall_block block;
     firewall_look(&block);
     if (block.what[0] == '\0') {

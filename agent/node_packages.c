@@ -87,10 +87,9 @@ static void search(uv_work_t *work)
     }
 }
 
-static void on_searched(uv_work_t *work, int status)
+static void on_searched(uv_work_t *work, int)
 {
     struct node_packages *p = work->data;
-    (void)status;
     p->working = false;
     if (p->fresh.text.size > 0 && digest_compare(&p->fresh.digest, &p->current.digest) != 0) {
         const struct found earlier = p->current;

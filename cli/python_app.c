@@ -165,9 +165,8 @@ int python_app_exec(int argc, char **argv)
     return cli_fail(s, msg.text);
 }
 
-int verb_as_modal(struct cli *cli)
+int verb_as_modal(struct cli *)
 {
-    (void)cli;
     struct dev d = {.count = 0};
     struct errmsg msg = {.text = ""};
     const struct status s = dev_find_programs(&d, &msg);

@@ -11,15 +11,13 @@ static uint64_t read_us(clockid_t which)
     return (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
 }
 
-static uint64_t real_monotonic_us(const struct clock *c)
+static uint64_t real_monotonic_us(const struct clock *)
 {
-    (void)c;
     return read_us(CLOCK_MONOTONIC);
 }
 
-static uint64_t real_unix_us(const struct clock *c)
+static uint64_t real_unix_us(const struct clock *)
 {
-    (void)c;
     return read_us(CLOCK_REALTIME);
 }
 

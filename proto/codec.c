@@ -185,10 +185,8 @@ static void *arena_allocate(void *data, size_t size)
     return p;
 }
 
-static void arena_keep(void *data, void *p)
+static void arena_keep(void *, void *)
 {
-    (void)data;
-    (void)p;
 }
 
 static ProtobufCAllocator allocator_of(struct unpacking *u)

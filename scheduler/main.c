@@ -39,9 +39,8 @@ static void on_stopped(void *data)
 }
 
 /* Fail-stop: what is on disk decides when we come back; memory does not. */
-static void on_fatal(void *data, const char *why)
+static void on_fatal(void *, const char *why)
 {
-    (void)data;
     LOG_ERROR("fatal", LOG_STR("why", why));
     _exit(EXIT_FAILURE);
 }

@@ -369,10 +369,8 @@ static void on_message(void *data, uint64_t handle, struct endpoint *peer, struc
 
 /* A paused agent hears of it when it goes on, in the order in which it happened. */
 
-static void ready_late(struct world *w, void *data, uint64_t arg)
+static void ready_late(struct world *, void *data, uint64_t)
 {
-    (void)w;
-    (void)arg;
     const struct instance_run *i = data;
     if (!i->gone) {
         agent_instance_ready(i->agent, i);
@@ -389,9 +387,8 @@ void agent_instance_ready(struct agent *a, const struct instance_run *i)
     }
 }
 
-static void ended_late(struct world *w, void *data, uint64_t code)
+static void ended_late(struct world *, void *data, uint64_t code)
 {
-    (void)w;
     const struct instance_run *i = data;
     agent_instance_ended(i->agent, i, (enum status_code)code, "seen late");
 }

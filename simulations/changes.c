@@ -42,10 +42,8 @@ static void scale(struct world *w, struct function_record *r)
     operators_scale(w->operators, world_now(w), r->function, r->min);
 }
 
-static void drain_end(struct world *w, void *data, uint64_t arg)
+static void drain_end(struct world *w, void *, uint64_t)
 {
-    (void)data;
-    (void)arg;
     w->ledger->draining = NULL;
 }
 
@@ -83,18 +81,15 @@ static void drain(struct world *w, struct function_record *r)
     drain_await(w, a, world_below(w, DRAINED_MS_MAX));
 }
 
-static void hold_end(struct world *w, void *data, uint64_t arg)
+static void hold_end(struct world *w, void *, uint64_t)
 {
-    (void)data;
-    (void)arg;
     world_trace(w, "operator: end the hold");
     w->ledger->holds--;
     operators_setting(w->operators, world_now(w), "work.hold", "");
 }
 
-static void hold(struct world *w, struct function_record *r)
+static void hold(struct world *w, struct function_record *)
 {
-    (void)r;
     world_trace(w, "operator: hold");
     w->ledger->holds++;
     operators_setting(w->operators, world_now(w), "work.hold", "maintenance");

@@ -98,31 +98,22 @@ void checks_applied(struct checks *c, const char *who, uint64_t index, uint64_t 
 
 /* ---- What is stored ---- */
 
-static void scratch_send(void *data, uint64_t peer, const struct message *m)
+static void scratch_send(void *, uint64_t, const struct message *)
 {
-    (void)data;
-    (void)peer;
-    (void)m;
 }
 
-static struct status scratch_propose(void *data, uint64_t ticket, const struct command *c)
+static struct status scratch_propose(void *, uint64_t, const struct command *)
 {
-    (void)data;
-    (void)ticket;
-    (void)c;
     return status_of(STATUS_NOT_LEADER);
 }
 
-static uint64_t scratch_random(void *data)
+static uint64_t scratch_random(void *)
 {
-    (void)data;
     return 0;
 }
 
-static void scratch_dropped(void *data, const struct digest *payload)
+static void scratch_dropped(void *, const struct digest *)
 {
-    (void)data;
-    (void)payload;
 }
 
 void checks_stored(struct checks *c, const struct scheduler *s, const struct parts *state)

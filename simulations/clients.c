@@ -265,9 +265,8 @@ static struct request *call_new(struct client *c, const struct function *f)
     return call;
 }
 
-static void next_call(struct world *w, void *data, uint64_t arg)
+static void next_call(struct world *w, void *data, uint64_t)
 {
-    (void)arg;
     struct client *c = data;
     if (c->all->stopped) {
         return;

@@ -32,9 +32,8 @@ static void disk_mend(struct world *w, const struct scheduler *s)
     sim_raft_disk_full(w->raft, s->id, false);
 }
 
-static void scheduler_back(struct world *w, void *data, uint64_t arg)
+static void scheduler_back(struct world *w, void *data, uint64_t)
 {
-    (void)arg;
     struct scheduler *s = data;
     if (s->member && s->core == NULL) {
         s->disk_fails = false;
@@ -52,26 +51,21 @@ static void kill_scheduler(struct world *w, struct scheduler *s)
 }
 
 /* A failed disk works again; a replica that has not written meanwhile never knew. */
-static void disk_back(struct world *w, void *data, uint64_t arg)
+static void disk_back(struct world *w, void *data, uint64_t)
 {
-    (void)arg;
     struct scheduler *s = data;
     disk_mend(w, s); /* also that of a removed member, which may be added again */
     scheduler_back(w, s, 0);
 }
 
-static void fault_scheduler(struct world *w, void *data, uint64_t arg)
+static void fault_scheduler(struct world *w, void *, uint64_t)
 {
-    (void)data;
-    (void)arg;
     uint64_t at = world_below(w, w->schedulers->count);
     kill_scheduler(w, &w->schedulers->each[at]);
 }
 
-static void fault_leader(struct world *w, void *data, uint64_t arg)
+static void fault_leader(struct world *w, void *, uint64_t)
 {
-    (void)data;
-    (void)arg;
     struct scheduler *leader = schedulers_leader(w->schedulers);
     if (leader == NULL && !w->calm) {
         world_after(w, 100 * MS_US, fault_leader, NULL, 0);
@@ -88,10 +82,8 @@ static struct scheduler *pick_scheduler(struct world *w)
     return s->core == NULL || scheduler_paused(s) || w->calm ? NULL : s;
 }
 
-static void fault_pause_scheduler(struct world *w, void *data, uint64_t arg)
+static void fault_pause_scheduler(struct world *w, void *, uint64_t)
 {
-    (void)data;
-    (void)arg;
     struct scheduler *s = pick_scheduler(w);
     if (s != NULL) {
         scheduler_pause(s, world_between(w, 50, 6000) * MS_US);
@@ -101,10 +93,8 @@ static void fault_pause_scheduler(struct world *w, void *data, uint64_t arg)
 enum { DISK_FAILS, DISK_ERRORS, DISK_FULL, DISK_KINDS };
 
 /* A write fails, now or soon: the replica stops, and comes back on a disk that works again. */
-static void fault_disk_fails(struct world *w, void *data, uint64_t arg)
+static void fault_disk_fails(struct world *w, void *, uint64_t)
 {
-    (void)data;
-    (void)arg;
     struct scheduler *s = pick_scheduler(w);
     if (s != NULL) {
         uint64_t kind = world_below(w, DISK_KINDS);
@@ -118,10 +108,8 @@ static void fault_disk_fails(struct world *w, void *data, uint64_t arg)
 }
 
 /* The wall clock is set: forth or back, by seconds or minutes. */
-static void fault_clock(struct world *w, void *data, uint64_t arg)
+static void fault_clock(struct world *w, void *, uint64_t)
 {
-    (void)data;
-    (void)arg;
     struct scheduler *s = pick_scheduler(w);
     if (s != NULL) {
         uint64_t most_ms = world_chance(w, 500) ? 3000 : JUMP_MS_MAX;
@@ -130,10 +118,8 @@ static void fault_clock(struct world *w, void *data, uint64_t arg)
     }
 }
 
-static void fault_transfer(struct world *w, void *data, uint64_t arg)
+static void fault_transfer(struct world *w, void *, uint64_t)
 {
-    (void)data;
-    (void)arg;
     struct scheduler *leader = schedulers_leader(w->schedulers);
     struct scheduler *to = pick_scheduler(w);
     if (leader != NULL && to != NULL && to != leader && !w->calm) {
@@ -142,10 +128,8 @@ static void fault_transfer(struct world *w, void *data, uint64_t arg)
     }
 }
 
-static void agent_back(struct world *w, void *data, uint64_t arg)
+static void agent_back(struct world *, void *data, uint64_t)
 {
-    (void)w;
-    (void)arg;
     struct agent *a = data;
     if (a->core == NULL && !a->retired) {
         agent_start(a);
@@ -162,9 +146,8 @@ static struct agent *pick_agent(struct world *w)
     return a->endpoint == NULL || w->calm ? NULL : a;
 }
 
-static void fault_agent(struct world *w, void *data, uint64_t lose)
+static void fault_agent(struct world *w, void *, uint64_t lose)
 {
-    (void)data;
     struct agent *a = pick_agent(w);
     if (a == NULL || a->core == NULL) {
         return;
@@ -177,20 +160,16 @@ static void fault_agent(struct world *w, void *data, uint64_t lose)
     world_after(w, world_between(w, 100, 7000) * MS_US, agent_back, a, 0);
 }
 
-static void fault_pause_agent(struct world *w, void *data, uint64_t arg)
+static void fault_pause_agent(struct world *w, void *, uint64_t)
 {
-    (void)data;
-    (void)arg;
     struct agent *a = pick_agent(w);
     if (a != NULL && a->core != NULL && !agent_paused(a)) {
         agent_pause(a, world_between(w, 100, 9000) * MS_US);
     }
 }
 
-static void fault_slow_agent(struct world *w, void *data, uint64_t arg)
+static void fault_slow_agent(struct world *w, void *, uint64_t)
 {
-    (void)data;
-    (void)arg;
     struct agent *a = pick_agent(w);
     if (a != NULL) {
         a->endpoint->lag_us = world_between(w, 5, 800) * MS_US;
@@ -198,10 +177,8 @@ static void fault_slow_agent(struct world *w, void *data, uint64_t arg)
     }
 }
 
-static void fault_lying_agent(struct world *w, void *data, uint64_t arg)
+static void fault_lying_agent(struct world *w, void *, uint64_t)
 {
-    (void)data;
-    (void)arg;
     struct agent *a = pick_agent(w);
     if (a != NULL) {
         a->lies = true;
@@ -219,10 +196,8 @@ static void fault_reset(struct world *w, void *data, uint64_t mean_ms)
 }
 
 /* The connections of a live leader are reset: those to one other scheduler, or to all. */
-static void fault_reset_leader(struct world *w, void *data, uint64_t arg)
+static void fault_reset_leader(struct world *w, void *, uint64_t)
 {
-    (void)data;
-    (void)arg;
     const struct scheduler *leader = schedulers_leader(w->schedulers);
     uint32_t count = w->schedulers->count;
     uint32_t reset = world_chance(w, 500) ? 1 : count;
@@ -233,10 +208,8 @@ static void fault_reset_leader(struct world *w, void *data, uint64_t arg)
     }
 }
 
-static void fault_disk(struct world *w, void *data, uint64_t arg)
+static void fault_disk(struct world *w, void *, uint64_t)
 {
-    (void)data;
-    (void)arg;
     uint64_t id = 1 + world_below(w, w->schedulers->count);
     if (!w->calm) {
         world_trace(w, "the disk of s%" PRIu64 " is slow", id);
@@ -247,10 +220,8 @@ static void fault_disk(struct world *w, void *data, uint64_t arg)
 
 /* ---- Power ---- */
 
-void faults_power(struct world *w, void *data, uint64_t arg)
+void faults_power(struct world *w, void *, uint64_t)
 {
-    (void)data;
-    (void)arg;
     world_trace(w, "the power fails");
     for (uint32_t i = 0; i < w->agents->count; i++) {
         struct agent *a = &w->agents->each[i];
@@ -318,19 +289,15 @@ void faults_freezes(struct world *w)
 
 /* ---- Payloads ---- */
 
-static void store_empties(struct world *w, void *data, uint64_t arg)
+static void store_empties(struct world *, void *data, uint64_t)
 {
-    (void)w;
-    (void)arg;
     const struct scheduler *s = data;
     store_full(s->store, false);
 }
 
 /* Of one scheduler, or of all. */
-static void fault_stores_full(struct world *w, void *data, uint64_t arg)
+static void fault_stores_full(struct world *w, void *, uint64_t)
 {
-    (void)data;
-    (void)arg;
     uint32_t one = (uint32_t)world_below(w, w->schedulers->count);
     bool all = world_chance(w, 700);
     uint64_t for_us = world_between(w, 200, 12000) * MS_US;
@@ -347,10 +314,8 @@ static void fault_stores_full(struct world *w, void *data, uint64_t arg)
 enum { HARM_ONE, HARM_ALL, HARM_OTHERS, HARM_KINDS };
 
 /* One scheduler's, or all; or one is spared, and is down for a while. */
-static void fault_stores_harmed(struct world *w, void *data, uint64_t arg)
+static void fault_stores_harmed(struct world *w, void *, uint64_t)
 {
-    (void)data;
-    (void)arg;
     uint32_t one = (uint32_t)world_below(w, w->schedulers->count);
     uint64_t kind = world_below(w, HARM_KINDS);
     bool damaged = world_chance(w, 500);
@@ -436,17 +401,14 @@ static void partition_set(struct world *w, enum partition_kind kind, uint64_t vi
     }
 }
 
-static void partition_end(struct world *w, void *data, uint64_t arg)
+static void partition_end(struct world *w, void *, uint64_t arg)
 {
-    (void)data;
     world_trace(w, "partition %" PRIu64 " around %" PRIu64 " ends", arg >> 32, arg & 0xffffffff);
     partition_set(w, (enum partition_kind)(arg >> 32), arg & 0xffffffff, false);
 }
 
-static void fault_partition(struct world *w, void *data, uint64_t arg)
+static void fault_partition(struct world *w, void *, uint64_t)
 {
-    (void)data;
-    (void)arg;
     struct scheduler *leader = schedulers_leader(w->schedulers);
     uint64_t kind = world_below(w, PARTITION_KINDS);
     uint64_t victim = leader != NULL && world_chance(w, 500) ? leader->number : world_below(w, 60);

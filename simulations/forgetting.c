@@ -43,12 +43,8 @@ static struct absence unpacked(uint64_t arg)
 
 /* ---- What scheduler/server does ---- */
 
-static void on_done(void *data, struct status s, const char *message, uint64_t index)
+static void on_done(void *, struct status, const char *, uint64_t)
 {
-    (void)data;
-    (void)s;
-    (void)message;
-    (void)index;
 }
 
 static void pace(struct scheduler *s)
@@ -226,11 +222,10 @@ static void lead(struct world *w, struct scheduler *leader, struct absence *away
     }
 }
 
-static void step(struct world *w, void *data, uint64_t arg)
+static void step(struct world *w, void *, uint64_t arg)
 {
     struct absence away = unpacked(arg);
     struct scheduler *leader = schedulers_leader(w->schedulers);
-    (void)data;
     for (uint32_t i = 0; i < w->schedulers->count; i++) {
         if (w->schedulers->each[i].core != NULL) {
             pace(&w->schedulers->each[i]);
@@ -246,9 +241,8 @@ static void step(struct world *w, void *data, uint64_t arg)
     world_after(w, STEP_MS * MS_US, step, NULL, packed(away));
 }
 
-void forgetting_begin(struct world *w, void *data, uint64_t arg)
+void forgetting_begin(struct world *w, void *data, uint64_t)
 {
-    (void)arg;
     operators_setting(w->operators, world_now(w) + WORK_MS / 2 * MS_US, RETENTION_SETTING, LIMIT);
     step(w, data, 0);
 }

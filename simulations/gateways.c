@@ -134,36 +134,29 @@ static void leg_fail(struct passage *p, enum status_code code, const char *text)
 
 /* ---- The router's environment ---- */
 
-static bool env_send(void *data, uint64_t link, const char *function, const struct message *m)
+static bool env_send(void *data, uint64_t link, const char *, const struct message *m)
 {
-    (void)function;
     (void)send_to(data, link, m); /* A broken connection takes messages until its end is noticed. */
     return true;
 }
 
-static bool env_is_queued(void *data, uint64_t link)
+static bool env_is_queued(void *, uint64_t)
 {
-    (void)data;
-    (void)link;
     return false;
 }
 
-static void env_ask(void *data, void *owner, const struct call *call)
+static void env_ask(void *, void *owner, const struct call *call)
 {
-    (void)data;
     leg_start(owner, call);
 }
 
-static void env_withdraw(void *data, void *owner)
+static void env_withdraw(void *, void *owner)
 {
-    (void)data;
     leg_cancel(owner);
 }
 
-static void env_relay(void *data, void *owner, const struct call *call, unsigned retries)
+static void env_relay(void *, void *owner, const struct call *call, unsigned)
 {
-    (void)data;
-    (void)retries;
     ((struct passage *)owner)->routed = NULL;
     leg_start(owner, call);
 }
@@ -329,10 +322,9 @@ void gateways_opened(struct scheduler *s, uint64_t handle)
     core_peer_carry(s->core, handle | GATEWAY_SESSION, handle);
 }
 
-static void on_token_made(void *data, struct status status, const char *message, uint64_t index)
+static void on_token_made(void *data, struct status status, const char *message, uint64_t)
 {
     const struct scheduler *s = data;
-    (void)index;
     world_trace(s->world, "%s creates the gateways' token: %s %s", s->name,
                 status_name(status.code), message);
 }
@@ -398,10 +390,9 @@ static void on_tick(struct world *w, void *data, uint64_t epoch)
                 on_tick, g, epoch);
 }
 
-static void gateway_start(struct world *w, void *data, uint64_t arg)
+static void gateway_start(struct world *w, void *data, uint64_t)
 {
     struct gateway_run *g = data;
-    (void)arg;
     g->router =
         router_new(&(struct router_env){g, env_send, env_is_queued, env_ask, env_withdraw,
                                         env_relay, env_deliver, env_permits_get, env_random});
@@ -427,10 +418,9 @@ static void gateway_end(struct gateway_run *g)
     g->router = NULL;
 }
 
-static void gateway_crash(struct world *w, void *data, uint64_t arg)
+static void gateway_crash(struct world *w, void *data, uint64_t)
 {
     struct gateway_run *g = data;
-    (void)arg;
     if (!w->calm) {
         world_trace(w, "%s crashes", g->name);
         world_disturb(w);

@@ -29,9 +29,8 @@ static void device_set(struct agent *a, size_t k, enum gpu_health health, bool o
     a->gpu_news[k] = (struct gpu_news){};
 }
 
-static void device_recover(struct world *w, void *data, uint64_t k)
+static void device_recover(struct world *, void *data, uint64_t k)
 {
-    (void)w;
     struct agent *a = data;
     if (a->gpus[k].health != GPU_HEALTH_OK) {
         device_set(a, k, GPU_HEALTH_OK, false);

@@ -103,10 +103,8 @@ static void parts_redrive(struct world *w, void *data, uint64_t arg)
     world_after(w, REDRIVE_POLL_MS * MS_US, parts_redrive, e, arg);
 }
 
-static void parts_spawn(struct world *w, void *data, uint64_t arg)
+static void parts_spawn(struct world *w, void *, uint64_t)
 {
-    (void)data;
-    (void)arg;
     spawners_spawn(w->spawners, &w->functions[0]);
     struct errand *e = errand_at(w->errands, errands_count(w->errands) - 1);
     e->maps_large = true;

@@ -36,9 +36,8 @@ static void start_later(struct world *w, event_fn start, void *daemon)
 
 /* ---- Schedulers ---- */
 
-static void scheduler_back(struct world *w, void *data, uint64_t arg)
+static void scheduler_back(struct world *w, void *data, uint64_t)
 {
-    (void)arg;
     struct scheduler *s = data;
     if (s->core == NULL) {
         scheduler_start(s);
@@ -46,16 +45,14 @@ static void scheduler_back(struct world *w, void *data, uint64_t arg)
     change_after(w, REJOIN_MS);
 }
 
-static void scheduler_exit(struct world *w, void *data, uint64_t arg)
+static void scheduler_exit(struct world *w, void *data, uint64_t)
 {
-    (void)arg;
     scheduler_crash(data);
     start_later(w, scheduler_back, data);
 }
 
-static void scheduler_wait(struct world *w, void *data, uint64_t arg)
+static void scheduler_wait(struct world *w, void *data, uint64_t)
 {
-    (void)arg;
     struct scheduler *s = data;
     if (!shutdown_step(s->core, scheduler_time(s), w->bug == SIMULATION_BUG_HASTY_STOP)) {
         world_after(w, CORE_TICK_MS * MS_US, scheduler_wait, s, 0);
@@ -84,9 +81,8 @@ static void on_handed_over(void *data, struct status status, const char *message
 
 /* ---- Agents ---- */
 
-static void agent_back(struct world *w, void *data, uint64_t arg)
+static void agent_back(struct world *w, void *data, uint64_t)
 {
-    (void)arg;
     struct agent *a = data;
     if (a->core == NULL) {
         agent_start(a);
@@ -94,9 +90,8 @@ static void agent_back(struct world *w, void *data, uint64_t arg)
     change_after(w, REJOIN_MS / 2);
 }
 
-static void agent_wait(struct world *w, void *data, uint64_t arg)
+static void agent_wait(struct world *w, void *data, uint64_t)
 {
-    (void)arg;
     struct agent *a = data;
     if (w->bug != SIMULATION_BUG_HASTY_EXIT && !agent_exits(a)) {
         world_after(w, EXIT_STEP_MS * MS_US, agent_wait, a, 0);
@@ -117,10 +112,8 @@ static struct agent *busiest_agent(struct world *w)
     return most;
 }
 
-static void change_begin(struct world *w, void *data, uint64_t arg)
+static void change_begin(struct world *w, void *, uint64_t)
 {
-    (void)data;
-    (void)arg;
     struct scheduler *leader = schedulers_leader(w->schedulers);
     if (w->calm) {
         return;

@@ -84,9 +84,8 @@ bool instance_is_broken(const struct instance_run *i)
     return digest_compare(&i->revision, &broken) == 0 || i->canary == CANARY_BROKEN;
 }
 
-static void on_started(struct world *w, void *data, uint64_t arg)
+static void on_started(struct world *w, void *data, uint64_t)
 {
-    (void)arg;
     struct instance_run *i = data;
     struct agent *a = i->agent;
     if (i->gone) {
@@ -198,9 +197,8 @@ struct status instance_begin(struct agent *a, const struct start *s, struct errm
 
 /* ---- Stopping ---- */
 
-static void on_stopped(struct world *w, void *data, uint64_t killed)
+static void on_stopped(struct world *, void *data, uint64_t killed)
 {
-    (void)w;
     instance_end(data, killed != 0 ? STATUS_CRASHED : STATUS_OK,
                  killed != 0 ? "killed by signal 9" : "exit code 0");
 }
@@ -282,9 +280,8 @@ static bool is_bad(const struct run *r)
            (r->contract != 0 && i->function->tree.member && r->contract != manifests_contract(i));
 }
 
-static void on_finished(struct world *w, void *data, uint64_t arg)
+static void on_finished(struct world *w, void *data, uint64_t)
 {
-    (void)arg;
     struct run *r = data;
     if (r->owner == NULL || r->finished || r->handler != NULL) {
         return;
@@ -342,9 +339,8 @@ static void run_plan(struct run *r)
 }
 
 /* The agent reads the result from the instance's socket. */
-static void on_read(struct world *w, void *data, uint64_t arg)
+static void on_read(struct world *w, void *data, uint64_t)
 {
-    (void)arg;
     struct run *r = data;
     struct instance_run *i = r->owner;
     if (i == NULL || !r->finished || i->agent->core == NULL) {
@@ -484,10 +480,8 @@ struct status instance_invoke(struct agent *a, const struct invoke *m, struct er
     return status_ok();
 }
 
-static void on_canceled(struct world *w, void *data, uint64_t arg)
+static void on_canceled(struct world *, void *data, uint64_t)
 {
-    (void)w;
-    (void)arg;
     struct run *r = data;
     if (r->owner != NULL && !r->finished && !writers_paused(r->owner)) {
         run_finish(r, STATUS_FAILED);

@@ -191,12 +191,8 @@ static void ask(struct keepers *k, struct scheduler *leader)
                        bytes_of(k->encode.data, k->encode.size));
 }
 
-static void ignore_outcome(void *data, struct status status, const char *message, uint64_t index)
+static void ignore_outcome(void *, struct status, const char *, uint64_t)
 {
-    (void)data;
-    (void)status;
-    (void)message;
-    (void)index;
 }
 
 /* A client or a spawner without a binding; NULL: none. */
@@ -266,18 +262,12 @@ static void on_opened(void *data, uint64_t handle, struct endpoint *peer)
     p->handles[s->number] = handle;
 }
 
-static void on_closed(void *data, uint64_t handle)
+static void on_closed(void *, uint64_t)
 {
-    (void)data;
-    (void)handle;
 }
 
-static void on_message(void *data, uint64_t handle, struct endpoint *peer, struct bytes payload)
+static void on_message(void *, uint64_t, struct endpoint *, struct bytes)
 {
-    (void)data;
-    (void)handle;
-    (void)peer;
-    (void)payload;
 }
 
 struct keepers *keepers_new(struct world *w)

@@ -237,9 +237,8 @@ static void take_frame(struct connection *c, int to, const struct frame *f)
     }
 }
 
-static void deliver(struct world *w, void *data, uint64_t side_arg)
+static void deliver(struct world *, void *data, uint64_t side_arg)
 {
-    (void)w;
     struct connection *c = data;
     int side = (int)side_arg;
     struct stream *s = &c->stream[side];
@@ -278,10 +277,8 @@ static void dial_again(struct dial *d)
     world_after(w, world_between(w, REDIAL_MS_MIN / 2, most) * MS_US, dial_try, d, d->epoch);
 }
 
-static void handshake_late(struct world *w, void *data, uint64_t arg)
+static void handshake_late(struct world *, void *data, uint64_t)
 {
-    (void)w;
-    (void)arg;
     struct connection *c = data;
     if (!c->end[0].open) {
         end_close(c, 0);
@@ -413,9 +410,8 @@ static void cut(struct connection *c, int side, bool silently)
     }
 }
 
-void network_up(struct network *n, struct endpoint *e)
+void network_up(struct network *, struct endpoint *e)
 {
-    (void)n;
     CHECK(!e->up);
     e->up = true;
     e->paused_until_us = 0;
@@ -509,9 +505,8 @@ bool network_send(struct network *n, uint64_t handle, struct bytes payload)
     return true;
 }
 
-static void packet_arrive(struct world *w, void *data, uint64_t arg)
+static void packet_arrive(struct world *w, void *data, uint64_t)
 {
-    (void)arg;
     struct packet *p = data;
     struct network *n = p->network;
     if (p->to->up && p->to->epoch == p->to_epoch && endpoint_paused(n, p->to)) {

@@ -68,9 +68,8 @@ struct ask {
 
 static void step_try(struct world *w, void *data, uint64_t try_number);
 
-static void retire(struct world *w, void *data, uint64_t number)
+static void retire(struct world *w, void *, uint64_t number)
 {
-    (void)data;
     scheduler_retire(&w->schedulers->each[number]);
 }
 
@@ -331,9 +330,8 @@ static void try_message(struct operators *o, struct scheduler *leader)
     (void)network_send(o->world->network, handle, bytes_of(o->encode.data, o->encode.size));
 }
 
-static void on_patience(struct world *w, void *data, uint64_t try_number)
+static void on_patience(struct world *, void *data, uint64_t try_number)
 {
-    (void)w;
     struct operators *o = data;
     if (o->try_number == try_number) {
         step_again(o);
@@ -422,9 +420,8 @@ static void take_records(struct operators *o, const struct message *m)
     }
 }
 
-static void on_message(void *data, uint64_t handle, struct endpoint *peer, struct bytes payload)
+static void on_message(void *data, uint64_t, struct endpoint *peer, struct bytes payload)
 {
-    (void)handle;
     struct operators *o = data;
     struct message m;
     struct errmsg msg = {.text = ""};

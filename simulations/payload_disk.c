@@ -108,9 +108,8 @@ static void work_do(struct disk_work *k)
     k->after(k->req, 0);
 }
 
-static void on_work(struct world *w, void *data, uint64_t arg)
+static void on_work(struct world *w, void *data, uint64_t)
 {
-    (void)arg;
     struct disk_work *k = data;
     struct payload_store *d = k->disk;
     if (!k->over && d->process->paused_until_us > world_now(w)) {
@@ -255,9 +254,8 @@ bool sim_store_has(const struct payload_store *d, const struct digest *digest)
 }
 
 struct status sim_store_delete(struct payload_store *d, const struct digest *digest,
-                               struct errmsg *msg)
+                               struct errmsg *)
 {
-    (void)msg;
     struct disk_file *f = find(d, digest);
     if (f != NULL && !too_late(d)) {
         f->deleted = true;
@@ -265,9 +263,8 @@ struct status sim_store_delete(struct payload_store *d, const struct digest *dig
     return status_ok();
 }
 
-struct status sim_store_sync(struct payload_store *d, struct errmsg *msg)
+struct status sim_store_sync(struct payload_store *d, struct errmsg *)
 {
-    (void)msg;
     struct disk_file *f, *next;
     HASH_ITER(hh, d->files, f, next) {
         if (f->deleted) {
@@ -280,9 +277,8 @@ struct status sim_store_sync(struct payload_store *d, struct errmsg *msg)
 struct status sim_store_each(struct payload_store *d,
                              bool (*fn)(void *data, const struct digest *digest, uint64_t bytes,
                                         int64_t written_s),
-                             void *data, struct errmsg *msg)
+                             void *data, struct errmsg *)
 {
-    (void)msg;
     uint64_t now = world_now(d->world);
     for (const struct disk_file *f = d->files; f != NULL; f = f->hh.next) {
         /* The caller compares with the machine's clock: long ago, or in the future. */
@@ -294,16 +290,13 @@ struct status sim_store_each(struct payload_store *d,
     return status_ok();
 }
 
-struct status sim_store_rename(struct payload_store *d, struct errmsg *msg)
+struct status sim_store_rename(struct payload_store *, struct errmsg *)
 {
-    (void)d;
-    (void)msg;
     return status_ok();
 }
 
-void sim_store_key_names(struct payload_store *d)
+void sim_store_key_names(struct payload_store *)
 {
-    (void)d;
 }
 
 struct payload_store_stats sim_store_stats(struct payload_store *d)

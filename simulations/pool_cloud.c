@@ -93,9 +93,8 @@ bool host_is_connected(const struct host *h)
     return h->agent != NULL && h->agent->core != NULL && agent_core_leader(h->agent->core) != 0;
 }
 
-static void cut_update(struct world *w, void *data, uint64_t arg)
+static void cut_update(struct world *w, void *data, uint64_t)
 {
-    (void)arg;
     const struct host *h = data;
     for (uint32_t s = 0; s < w->schedulers->count && h->agent != NULL; s++) {
         struct endpoint *scheduler = w->schedulers->each[s].endpoint;
@@ -177,9 +176,8 @@ static void add(struct cloud *c, struct provider_call *call)
     }
 }
 
-static void call_act(struct world *w, void *data, uint64_t arg)
+static void call_act(struct world *w, void *data, uint64_t)
 {
-    (void)arg;
     struct provider_call *call = data;
     struct host *h;
     if (strcmp(call->verb, "add") == 0) {
@@ -231,9 +229,8 @@ static void runner_send(struct runner *r, const struct message *m)
     }
 }
 
-static void call_answer(struct world *w, void *data, uint64_t arg)
+static void call_answer(struct world *w, void *data, uint64_t)
 {
-    (void)arg;
     const struct provider_call *call = data;
     struct cloud *c = w->cloud;
     c->calls_failing -= call->failing;

@@ -76,10 +76,8 @@ static void options_change(struct world *w)
     pool_set(w, "");
 }
 
-static void typo_fix(struct world *w, void *data, uint64_t arg)
+static void typo_fix(struct world *w, void *, uint64_t)
 {
-    (void)data;
-    (void)arg;
     if (strcmp(w->pools->image, IMAGE_MISTYPED) == 0) {
         image_change(w);
         pool_set(w, "");
@@ -177,9 +175,8 @@ static void provider_change(struct world *w)
     world_trace(w, "the provider changes: quota %u, lists %u s late", f->quota, f->list_lag_s);
 }
 
-static void runner_back(struct world *w, void *data, uint64_t runner)
+static void runner_back(struct world *w, void *, uint64_t runner)
 {
-    (void)data;
     runner_start(w->cloud, runner);
 }
 
@@ -283,9 +280,8 @@ static void history_begin(struct world *w, struct scheduler *leader)
     world_after(w, SECOND_US, schedulers_transfer, NULL, 0);
 }
 
-static void steady_begin(struct world *w, struct scheduler *leader)
+static void steady_begin(struct world *w, struct scheduler *)
 {
-    (void)leader;
     struct pools *p = w->pools;
     world_trace(w, "steady with %u machines", hosts_count(w->cloud));
     p->steady = true;
@@ -293,16 +289,14 @@ static void steady_begin(struct world *w, struct scheduler *leader)
     world_after(w, world_below(w, p->lasts_s * SECOND_US), schedulers_transfer, NULL, 0);
 }
 
-static void unloaded_begin(struct world *w, struct scheduler *leader)
+static void unloaded_begin(struct world *w, struct scheduler *)
 {
-    (void)leader;
     w->pools->steady = false;
     levels_draw(w, 0);
 }
 
-static bool has_no_work(struct world *w, struct scheduler *leader)
+static bool has_no_work(struct world *w, struct scheduler *)
 {
-    (void)leader;
     bool none = w->clients->outstanding == 0;
     for (const struct function *f = w->functions; f < w->functions + w->functions_count; f++) {
         none = none && (f->directory || spawners_open(w->spawners, f) == 0);
@@ -311,16 +305,14 @@ static bool has_no_work(struct world *w, struct scheduler *leader)
 }
 
 /* Work that fits no machine goes on waiting, also under another leader. */
-static void shrinking_begin(struct world *w, struct scheduler *leader)
+static void shrinking_begin(struct world *w, struct scheduler *)
 {
-    (void)leader;
     w->pools->lasts_s = UNLOADED_S;
     world_after(w, world_below(w, UNLOADED_S * SECOND_US), schedulers_transfer, NULL, 0);
 }
 
-static bool is_at_min(struct world *w, struct scheduler *leader)
+static bool is_at_min(struct world *w, struct scheduler *)
 {
-    (void)leader;
     uint32_t most = w->pools->min;
     for (const struct function *f = w->functions; f < w->functions + w->functions_count; f++) {
         most = f->scale_min > most ? f->scale_min : most;
@@ -328,16 +320,14 @@ static bool is_at_min(struct world *w, struct scheduler *leader)
     return hosts_count(w->cloud) >= w->pools->min && hosts_count(w->cloud) <= most;
 }
 
-static void surge_begin(struct world *w, struct scheduler *leader)
+static void surge_begin(struct world *w, struct scheduler *)
 {
-    (void)leader;
     w->pools->levels[0] = HOST_CPUS * w->pools->max / 2;
     w->pools->lasts_s = world_between(w, 0, UINT64_C(2) * w->cloud->boot_s);
 }
 
-static void deletion_begin(struct world *w, struct scheduler *leader)
+static void deletion_begin(struct world *w, struct scheduler *)
 {
-    (void)leader;
     w->pools->levels[0] = 0;
     w->pools->deleting = true;
     operators_admin(w->operators, world_now(w), "pool.delete", POOL_NAME, "%s", "");

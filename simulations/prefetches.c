@@ -11,12 +11,8 @@
 
 enum { FETCH_MS_MIN = 100, FETCH_MS_MAX = 12000, FAILS_PERMILLE = 100, BYTES_PER_US = 1000 };
 
-static void ignore_outcome(void *data, struct status status, const char *message, uint64_t index)
+static void ignore_outcome(void *, struct status, const char *, uint64_t)
 {
-    (void)data;
-    (void)status;
-    (void)message;
-    (void)index;
 }
 
 bool prefetches_spec_fill(struct scheduler *leader, const struct digest *revision, struct arena *a,

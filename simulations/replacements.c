@@ -17,10 +17,8 @@ static void disk_set(struct world *w, void *data, uint64_t free_bytes)
     store_full(s->store, free_bytes != 0);
 }
 
-static void disk_fill(struct world *w, void *data, uint64_t arg)
+static void disk_fill(struct world *w, void *, uint64_t)
 {
-    (void)data;
-    (void)arg;
     struct scheduler *s = schedulers_leader(w->schedulers);
     if (s == NULL || world_chance(w, 500)) {
         s = &w->schedulers->each[world_below(w, SCHEDULERS_MAX)];

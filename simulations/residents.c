@@ -231,16 +231,13 @@ static uint64_t instances_all(const struct world *w)
     return count;
 }
 
-static void leader_back(struct world *w, void *data, uint64_t arg)
+static void leader_back(struct world *, void *data, uint64_t)
 {
-    (void)w;
-    (void)arg;
     scheduler_start(data);
 }
 
-static void steady_ends(struct world *w, void *data, uint64_t instances)
+static void steady_ends(struct world *w, void *, uint64_t instances)
 {
-    (void)data;
     if (instances_all(w) != instances) {
         world_fail(w, "a new leader has ended instances though all nodes were there");
     }

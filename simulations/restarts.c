@@ -50,10 +50,8 @@ struct asked {
     uint64_t at_us;
 };
 
-static void on_committed(void *data, struct status status, const char *message, uint64_t index)
+static void on_committed(void *data, struct status status, const char *, uint64_t)
 {
-    (void)message;
-    (void)index;
     struct asked *a = data;
     if (status_is_ok(status)) {
         world_after(a->world, 0, finish_await, (void *)(uintptr_t)a->function, a->at_us);
@@ -63,10 +61,8 @@ static void on_committed(void *data, struct status status, const char *message, 
     mem_free(a);
 }
 
-static void restart_begin(struct world *w, void *data, uint64_t arg)
+static void restart_begin(struct world *w, void *, uint64_t)
 {
-    (void)data;
-    (void)arg;
     struct scheduler *leader = schedulers_leader(w->schedulers);
     if (w->calm) {
         return;

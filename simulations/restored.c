@@ -38,17 +38,14 @@ static void try_later(struct restorer *r);
 static void restored(struct restorer *r);
 static void piece_put(struct restorer *r);
 
-static void next_piece(struct world *w, void *data, uint64_t arg)
+static void next_piece(struct world *, void *data, uint64_t)
 {
-    (void)w;
-    (void)arg;
     piece_put(data);
 }
 
-static void on_piece(void *data, struct status status, const char *message, uint64_t index)
+static void on_piece(void *data, struct status status, const char *message, uint64_t)
 {
     struct restorer *r = data;
-    (void)index;
     if (status_is_ok(status)) {
         world_after(r->world, 0, next_piece, r, 0);
     } else if (status.code == STATUS_NOT_LEADER || status.code == STATUS_UNKNOWN ||
@@ -127,9 +124,8 @@ static void payloads_put(struct restorer *r)
     }
 }
 
-static void try_restore(struct world *w, void *data, uint64_t arg)
+static void try_restore(struct world *w, void *data, uint64_t)
 {
-    (void)arg;
     struct restorer *r = data;
     r->leader = schedulers_leader(w->schedulers);
     if (r->leader == NULL || r->handles[r->leader->number] == 0 ||
@@ -151,10 +147,8 @@ static void try_later(struct restorer *r)
 
 /* ---- The end ---- */
 
-static void finish(struct world *w, void *data, uint64_t arg)
+static void finish(struct world *w, void *, uint64_t)
 {
-    (void)data;
-    (void)arg;
     if (spawners_outstanding(w->spawners) > 0) {
         world_after(w, POLL_MS * MS_US, finish, NULL, 0);
         return;
@@ -162,9 +156,8 @@ static void finish(struct world *w, void *data, uint64_t arg)
     w->done = true;
 }
 
-static void wait_for_ends(struct world *w, void *data, uint64_t since_us)
+static void wait_for_ends(struct world *w, void *, uint64_t since_us)
 {
-    (void)data;
     if (checks_queued(w->checks) > 0 && world_now(w) < since_us + ENDS_MS * MS_US) {
         world_after(w, POLL_MS * MS_US, wait_for_ends, NULL, since_us);
         return;

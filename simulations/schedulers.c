@@ -129,9 +129,8 @@ static void apply(struct scheduler *s, uint64_t index, struct command *cmd)
                 command_type_name(cmd->type), status_name(applied.code));
 }
 
-static void on_stopped(struct world *w, void *data, uint64_t epoch)
+static void on_stopped(struct world *, void *data, uint64_t epoch)
 {
-    (void)w;
     struct scheduler *s = data;
     if (s->core != NULL && s->endpoint->epoch == epoch) {
         scheduler_crash(s);
@@ -156,9 +155,8 @@ static bool can_read(struct scheduler *s, uint32_t version)
     return false;
 }
 
-static void on_apply(void *data, uint64_t index, uint64_t term, struct bytes bytes)
+static void on_apply(void *data, uint64_t index, uint64_t, struct bytes bytes)
 {
-    (void)term;
     struct scheduler *s = data;
     struct arena a = {};
     if (s->unreadable) {
@@ -191,12 +189,8 @@ static void on_apply(void *data, uint64_t index, uint64_t term, struct bytes byt
     checks_applied(s->world->checks, s->name, index, catalog_digest(core_catalog(s->core)));
 }
 
-static void ignore_outcome(void *data, struct status status, const char *message, uint64_t index)
+static void ignore_outcome(void *, struct status, const char *, uint64_t)
 {
-    (void)data;
-    (void)status;
-    (void)message;
-    (void)index;
 }
 
 static void record(struct scheduler *s, const struct scheduler *whom)
@@ -334,11 +328,9 @@ static void on_fatal(void *data, const char *why)
     }
 }
 
-static void on_replica_send(void *data, uint64_t member_id, const char *address, bool bulk,
+static void on_replica_send(void *data, uint64_t member_id, const char *, bool,
                             struct bytes message)
 {
-    (void)address;
-    (void)bulk;
     struct scheduler *s = data;
     const struct message m = {.type = MESSAGE_RAFT, .raft = {.data = message}};
     s->encode.size = 0;
@@ -722,10 +714,8 @@ void schedulers_transferred(void *data, struct status s, const char *message)
     world_trace(data, "transfer: %s %s", status_name(s.code), message);
 }
 
-void schedulers_transfer(struct world *w, void *data, uint64_t arg)
+void schedulers_transfer(struct world *w, void *, uint64_t)
 {
-    (void)data;
-    (void)arg;
     const struct scheduler *leader = schedulers_leader(w->schedulers);
     if (leader != NULL) {
         const struct scheduler *to =

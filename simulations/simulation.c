@@ -44,9 +44,8 @@ enum {
 
 /* ---- The end, step by step ---- */
 
-static void finish_wait(struct world *w, void *data, uint64_t since_us)
+static void finish_wait(struct world *w, void *, uint64_t since_us)
 {
-    (void)data;
     char why[SIMULATION_FAILURE_BYTES_MAX / 2];
     bool busy = spawners_outstanding(w->spawners) > 0 || !checks_level(w->checks, why, sizeof why);
     if (busy && world_now(w) < since_us + CONVERGE_MS * MS_US) {
@@ -58,18 +57,14 @@ static void finish_wait(struct world *w, void *data, uint64_t since_us)
     w->done = true;
 }
 
-static void finish(struct world *w, void *data, uint64_t arg)
+static void finish(struct world *w, void *, uint64_t)
 {
-    (void)data;
-    (void)arg;
     spawners_verify(w->spawners);
     finish_wait(w, NULL, world_now(w));
 }
 
-static void inspect(struct world *w, void *data, uint64_t arg)
+static void inspect(struct world *w, void *, uint64_t)
 {
-    (void)data;
-    (void)arg;
     operators_inspect(w->operators, world_now(w), finish);
 }
 
@@ -82,9 +77,8 @@ static void quiet_ends(struct world *w, void *data, uint64_t arg)
     }
 }
 
-static void wait_final(struct world *w, void *data, uint64_t since_us)
+static void wait_final(struct world *w, void *, uint64_t since_us)
 {
-    (void)data;
     bool busy = w->clients->outstanding + spawners_outstanding(w->spawners) > 0 ||
                 checks_queued(w->checks) > 0;
     if (busy && world_now(w) < since_us + CONVERGE_MS * MS_US) {
@@ -95,9 +89,8 @@ static void wait_final(struct world *w, void *data, uint64_t since_us)
     world_after(w, QUIET_MS * MS_US, quiet_ends, NULL, 0);
 }
 
-static void wait_converged(struct world *w, void *data, uint64_t since_us)
+static void wait_converged(struct world *w, void *, uint64_t since_us)
 {
-    (void)data;
     char why[SIMULATION_FAILURE_BYTES_MAX / 2];
     if (w->ledger != NULL && instances_hang(w)) { /* Their timeouts can outlast the load. */
         world_after(w, POLL_MS * MS_US, wait_converged, NULL, world_now(w));
@@ -119,9 +112,8 @@ static void wait_converged(struct world *w, void *data, uint64_t since_us)
 }
 
 /* The load goes on until no bad canary is left, which might be promoted without it. */
-static void wait_released(struct world *w, void *data, uint64_t since_us)
+static void wait_released(struct world *w, void *, uint64_t since_us)
 {
-    (void)data;
     const bool releases = world_has(w, FEATURE_CANARIES);
     const bool judges = releases && (operators_busy(w->operators) || canaries_open(w, true));
     if (!judges && !w->clients->stopped) {
@@ -144,10 +136,8 @@ static void wait_released(struct world *w, void *data, uint64_t since_us)
     }
 }
 
-static void heal(struct world *w, void *data, uint64_t arg)
+static void heal(struct world *w, void *, uint64_t)
 {
-    (void)data;
-    (void)arg;
     world_trace(w, "heal");
     w->calm = true;
     faults_heal(w);
@@ -163,10 +153,8 @@ static void heal(struct world *w, void *data, uint64_t arg)
 }
 
 /* All functions are deployed: load and faults begin. */
-static void begin(struct world *w, void *data, uint64_t arg)
+static void begin(struct world *w, void *, uint64_t)
 {
-    (void)data;
-    (void)arg;
     world_trace(w, "begin");
     w->loaded = true;
     clients_start(w->clients);

@@ -418,9 +418,8 @@ static struct errand *pick_errand(struct spawner *p)
     return is_known_root(e) ? e : NULL;
 }
 
-static void act(struct world *w, void *data, uint64_t arg)
+static void act(struct world *w, void *data, uint64_t)
 {
-    (void)arg;
     struct spawner *p = data;
     if (p->all->stopped) {
         return;

@@ -86,10 +86,8 @@ static bool env_peer_open(void *data, uint64_t peer)
     return peer >= CONSOLE_FIRST_PEER || network_is_open(st->scheduler->world->network, peer);
 }
 
-static uint64_t env_peer_queued(void *data, uint64_t peer)
+static uint64_t env_peer_queued(void *, uint64_t)
 {
-    (void)data;
-    (void)peer;
     return 0;
 }
 
@@ -173,9 +171,8 @@ static enum payloads_class env_function_class(void *data, const char *function)
     return spec_is_sensitive(&catalog_current(f)->spec) ? PAYLOADS_SENSITIVE : PAYLOADS_ORDINARY;
 }
 
-static bool env_names_keyed(void *data)
+static bool env_names_keyed(void *)
 {
-    (void)data;
     return true;
 }
 

@@ -218,9 +218,8 @@ static void acknowledge_early(struct scheduler *s, const struct command_spawn *s
     s->early[s->early_count++].request = s->asked;
 }
 
-static void audit_acknowledge(struct world *w, void *data, uint64_t ticket)
+static void audit_acknowledge(struct world *, void *data, uint64_t ticket)
 {
-    (void)w;
     struct scheduler *s = data;
     if (s->core != NULL) {
         core_proposed(s->core, scheduler_time(s), ticket, status_ok(), s->applied);

@@ -228,9 +228,8 @@ static bool may_be_kept(const struct question *q, const struct instance_run *i)
                               function_top_priority(i->function) >= q->priority);
 }
 
-static bool is_waiting_parent(const struct question *q, const struct instance_run *i)
+static bool is_waiting_parent(const struct question *, const struct instance_run *i)
 {
-    (void)q;
     return i->running > 0 && i->function->tree.callees_count > 0 && !instance_needs_cpu(i);
 }
 

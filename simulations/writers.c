@@ -71,10 +71,9 @@ static void earlier_mark(struct instance_run *i, const struct run *retry)
 }
 
 /* Ordinary faults seldom outlast both the node's lease and the attempt's. */
-static void agent_freeze(struct world *w, void *data, uint64_t arg)
+static void agent_freeze(struct world *w, void *data, uint64_t)
 {
     struct agent *a = data;
-    (void)arg;
     if (!w->calm && a->core != NULL && !agent_paused(a)) {
         agent_pause(a, world_between(w, 6000, 12000) * MS_US);
     }

@@ -106,10 +106,9 @@ static struct status work_start(struct revision *r, enum work_kind kind, uint32_
 
 static void sweep_start(struct code_store *c);
 
-static void on_swept(uv_work_t *work, int status)
+static void on_swept(uv_work_t *work, int)
 {
     struct code_store *c = work->data;
-    (void)status;
     digests_close(&c->sweep_spares);
     c->sweeping = false;
     if (--c->works == 0 && c->closing) {
@@ -344,12 +343,11 @@ static bool is_to_repeat(const struct revision *r, const struct work *w)
            r->repeats + 1 < FETCHES_MAX;
 }
 
-static void on_work_done(uv_work_t *work, int status)
+static void on_work_done(uv_work_t *work, int)
 {
     struct work *w = work->data;
     struct code_store *c = w->code;
     struct revision *r = w->revision;
-    (void)status;
     c->works--;
     r->works--;
     if (c->closing) {

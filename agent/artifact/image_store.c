@@ -357,11 +357,10 @@ void image_store_chunk(struct image_store *s, uint64_t ticket, struct status sta
     }
 }
 
-static void on_work_done(uv_work_t *work, int status)
+static void on_work_done(uv_work_t *work, int)
 {
     const struct work w = *(struct work *)work->data;
     struct image *i = w.image;
-    (void)status;
     mem_free(work->data);
     if (w.kind == WORK_SCRUB) {
         i->store->scrubbed = NULL;

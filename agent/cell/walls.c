@@ -76,18 +76,14 @@ static int errno_of(long result)
     return result < 0 ? errno : 0;
 }
 
-static int do_UNSHARE_CGROUP(struct builder *b, const struct step *s)
+static int do_UNSHARE_CGROUP(struct builder *, const struct step *)
 {
-    (void)b;
-    (void)s;
     /* Only now, in the cell's groups: they become the root of what it sees. */
     return errno_of(unshare(CLONE_NEWCGROUP));
 }
 
-static int do_PRIVATE_MOUNTS(struct builder *b, const struct step *s)
+static int do_PRIVATE_MOUNTS(struct builder *, const struct step *)
 {
-    (void)b;
-    (void)s;
     return errno_of(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL));
 }
 
@@ -165,9 +161,8 @@ static int do_IDENTITY(struct builder *b, const struct step *s)
 }
 
 /* The capabilities, also the ambient ones, stay until the next step. */
-static int do_USER(struct builder *b, const struct step *s)
+static int do_USER(struct builder *b, const struct step *)
 {
-    (void)s;
     const struct plan_user *u = &b->plan.user;
     const int bits = prctl(PR_GET_SECUREBITS, 0, 0, 0, 0);
     if (bits < 0 || prctl(PR_SET_SECUREBITS, bits | SECBIT_NO_SETUID_FIXUP, 0, 0, 0) != 0 ||
@@ -178,10 +173,8 @@ static int do_USER(struct builder *b, const struct step *s)
     return errno_of(prctl(PR_SET_SECUREBITS, bits, 0, 0, 0));
 }
 
-static int do_KEYRING(struct builder *b, const struct step *s)
+static int do_KEYRING(struct builder *, const struct step *)
 {
-    (void)b;
-    (void)s;
     int error = errno_of(syscall(SYS_keyctl, KEYCTL_JOIN_SESSION_KEYRING, NULL));
     return error == ENOSYS ? 0 : error; /* A kernel without keys has none to hide. */
 }
@@ -193,9 +186,8 @@ static int root_enter(int tree)
                : errno_of(fchdir(tree));
 }
 
-static int do_NEW_ROOT(struct builder *b, const struct step *s)
+static int do_NEW_ROOT(struct builder *b, const struct step *)
 {
-    (void)s;
     int context = fsopen("tmpfs", FSOPEN_CLOEXEC);
     if (context < 0 || fsconfig(context, FSCONFIG_SET_STRING, "size", "1m", 0) != 0 ||
         fsconfig(context, FSCONFIG_SET_STRING, "nr_inodes", "4k", 0) != 0 ||
@@ -211,9 +203,8 @@ static int do_NEW_ROOT(struct builder *b, const struct step *s)
     return root_enter(b->root_fd);
 }
 
-static int do_WRITABLE_ROOT(struct builder *b, const struct step *s)
+static int do_WRITABLE_ROOT(struct builder *, const struct step *s)
 {
-    (void)b;
     const int error = root_enter(s->resource);
     (void)close(s->resource);
     return error;
@@ -221,28 +212,23 @@ static int do_WRITABLE_ROOT(struct builder *b, const struct step *s)
 
 /* pivot_root(2), "pivot_root(".", ".")": the old root lies on top of the new one until it is
  * detached; paths from "/" already start in the new one. */
-static int do_PIVOT(struct builder *b, const struct step *s)
+static int do_PIVOT(struct builder *, const struct step *)
 {
-    (void)b;
-    (void)s;
     return errno_of(syscall(SYS_pivot_root, ".", "."));
 }
 
-static int do_DIR(struct builder *b, const struct step *s)
+static int do_DIR(struct builder *, const struct step *s)
 {
-    (void)b;
     return mkdir(s->path, 0755) == 0 || errno == EEXIST ? 0 : errno;
 }
 
-static int do_LINK(struct builder *b, const struct step *s)
+static int do_LINK(struct builder *, const struct step *s)
 {
-    (void)b;
     return errno_of(symlink(s->text, s->path));
 }
 
-static int do_FILE(struct builder *b, const struct step *s)
+static int do_FILE(struct builder *, const struct step *s)
 {
-    (void)b;
     const struct bytes text = bytes_of(s->text, strlen(s->text));
     const int flags = O_CREAT | O_EXCL | O_NOFOLLOW;
     return file_write_path(AT_FDCWD, s->path, flags, 0644, text) ? 0 : errno;
@@ -295,9 +281,8 @@ static int do_ATTACH(struct builder *b, const struct step *s)
     return error;
 }
 
-static int do_TMPFS(struct builder *b, const struct step *s)
+static int do_TMPFS(struct builder *, const struct step *s)
 {
-    (void)b;
     return errno_of(mount("tmpfs", s->path, "tmpfs", MS_NOSUID | MS_NODEV | MS_NOEXEC, s->text));
 }
 
@@ -326,9 +311,8 @@ static int do_OPEN_PROC(struct builder *b, const struct step *s)
     return system_files_open(&b->system, s->spec);
 }
 
-static int do_SYS(struct builder *b, const struct step *s)
+static int do_SYS(struct builder *b, const struct step *)
 {
-    (void)s;
     return system_files_mount_sys(&b->system, HIGH_FD);
 }
 
@@ -347,19 +331,16 @@ static int do_PROC_FINISH(struct builder *b, const struct step *s)
     return system_files_finish(&b->system, s->cpu_millis, (s->flags & STEP_GPU) != 0);
 }
 
-static int do_DROP_OLD_ROOT(struct builder *b, const struct step *s)
+static int do_DROP_OLD_ROOT(struct builder *, const struct step *)
 {
-    (void)b;
-    (void)s;
     if (umount2(".", MNT_DETACH) != 0) {
         return errno;
     }
     return errno_of(chdir("/"));
 }
 
-static int do_ROOT_READONLY(struct builder *b, const struct step *s)
+static int do_ROOT_READONLY(struct builder *b, const struct step *)
 {
-    (void)s;
     struct mount_attr attributes = {.attr_set = MOUNT_ATTR_RDONLY | MOUNT_ATTR_NOSUID |
                                                 MOUNT_ATTR_NODEV | MOUNT_ATTR_NOEXEC};
     int error =
@@ -368,9 +349,8 @@ static int do_ROOT_READONLY(struct builder *b, const struct step *s)
     return error;
 }
 
-static int do_READONLY(struct builder *b, const struct step *s)
+static int do_READONLY(struct builder *, const struct step *s)
 {
-    (void)b;
     struct mount_attr attributes = {.attr_set = MOUNT_ATTR_RDONLY};
     return errno_of(mount_setattr(AT_FDCWD, s->path, 0, &attributes, sizeof attributes));
 }
@@ -394,10 +374,8 @@ void walls_ports_open(void)
     (void)file_write_setting(AT_FDCWD, "/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
 }
 
-static int do_LOOPBACK(struct builder *b, const struct step *s)
+static int do_LOOPBACK(struct builder *, const struct step *)
 {
-    (void)b;
-    (void)s;
     walls_ports_open();
     return walls_loopback_up();
 }
@@ -424,9 +402,8 @@ static int do_HOSTNAME(struct builder *b, const struct step *s)
 }
 
 /* An image chooses the path, which must not lead to a descriptor of this process. */
-static int do_WORKDIR(struct builder *b, const struct step *s)
+static int do_WORKDIR(struct builder *, const struct step *s)
 {
-    (void)b;
     const struct open_how how = {.flags = O_PATH | O_CLOEXEC, .resolve = RESOLVE_NO_MAGICLINKS};
     const int fd = (int)syscall(SYS_openat2, AT_FDCWD, s->path, &how, sizeof how);
     return fd < 0 || fchdir(fd) != 0 ? errno : errno_of(close(fd));
@@ -475,9 +452,8 @@ static int do_COVER(struct builder *b, const struct step *s)
     return error == 0 && b->ruleset_fd >= 0 ? landlock_guest_add(b->ruleset_fd, s->path) : error;
 }
 
-static int do_RESIZE(struct builder *b, const struct step *s)
+static int do_RESIZE(struct builder *, const struct step *s)
 {
-    (void)b;
     return errno_of(
         mount(NULL, s->path, NULL, MS_REMOUNT | MS_NOSUID | MS_NODEV | MS_NOEXEC, s->text));
 }
@@ -489,16 +465,14 @@ static int do_TMP_EXEC(struct builder *b, const struct step *s)
     return error == 0 && b->ruleset_fd >= 0 ? landlock_guest_add(b->ruleset_fd, s->path) : error;
 }
 
-static int do_TERMINALS(struct builder *b, const struct step *s)
+static int do_TERMINALS(struct builder *, const struct step *s)
 {
-    (void)b;
     return errno_of(mount("devpts", s->path, "devpts", MS_NOSUID | MS_NOEXEC, s->text));
 }
 
 /* Gives the runner the descriptors of common/runner/workstation.h. */
-static int do_WORKSTATION(struct builder *b, const struct step *s)
+static int do_WORKSTATION(struct builder *b, const struct step *)
 {
-    (void)s;
     const int context = fsopen("proc", FSOPEN_CLOEXEC);
     if (context < 0 || fsconfig(context, FSCONFIG_SET_STRING, "subset", "pid", 0) != 0 ||
         fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) != 0) {
@@ -516,9 +490,8 @@ static int do_WORKSTATION(struct builder *b, const struct step *s)
 }
 
 /* State and memory, as the only descriptors beside the runner's; and its clock. */
-static int do_SNAPSHOT(struct builder *b, const struct step *s)
+static int do_SNAPSHOT(struct builder *b, const struct step *)
 {
-    (void)s;
     int high[SNAPSHOT_FDS];
     const int *given = b->given.fds + b->covers_count;
     for (int i = 0; i < SNAPSHOT_FDS; i++) {
@@ -538,9 +511,8 @@ static int do_SNAPSHOT(struct builder *b, const struct step *s)
 
 /* What the caller itself may not have the cell does not get either: raising takes a capability
  * outside. */
-static int do_RLIMIT(struct builder *b, const struct step *s)
+static int do_RLIMIT(struct builder *, const struct step *s)
 {
-    (void)b;
     struct rlimit now;
     if (getrlimit((__rlimit_resource_t)s->resource, &now) != 0) {
         return errno;
@@ -551,16 +523,14 @@ static int do_RLIMIT(struct builder *b, const struct step *s)
     return errno_of(setrlimit((__rlimit_resource_t)s->resource, &limit));
 }
 
-static int do_SECUREBITS(struct builder *b, const struct step *s)
+static int do_SECUREBITS(struct builder *, const struct step *s)
 {
-    (void)b;
     const int error = restorer_rights_reserve();
     return error != 0 ? error : errno_of(prctl(PR_SET_SECUREBITS, s->value, 0, 0, 0));
 }
 
-static int do_BOUNDING(struct builder *b, const struct step *s)
+static int do_BOUNDING(struct builder *, const struct step *s)
 {
-    (void)b;
     for (unsigned long cap = 0; cap < 64; cap++) {
         if ((s->value >> cap & 1) == 0 && prctl(PR_CAPBSET_DROP, cap, 0, 0, 0) != 0) {
             return errno == EINVAL && cap > CAP_AUDIT_READ ? 0 : errno;
@@ -569,24 +539,20 @@ static int do_BOUNDING(struct builder *b, const struct step *s)
     return 0;
 }
 
-static int do_CAPABILITIES(struct builder *b, const struct step *s)
+static int do_CAPABILITIES(struct builder *, const struct step *s)
 {
-    (void)b;
     return restorer_rights_settle((uint32_t)s->value, (s->flags & STEP_RESTORED) != 0);
 }
 
-static int do_NO_NEW_PRIVILEGES(struct builder *b, const struct step *s)
+static int do_NO_NEW_PRIVILEGES(struct builder *, const struct step *)
 {
-    (void)b;
-    (void)s;
     return errno_of(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0));
 }
 
 /* After the last change of credentials, which would clear it. A parent that is gone already no
  * longer holds the other end of the report pipe. */
-static int do_PARENT_DEATH(struct builder *b, const struct step *s)
+static int do_PARENT_DEATH(struct builder *b, const struct step *)
 {
-    (void)s;
     if (prctl(PR_SET_PDEATHSIG, SIGKILL, 0, 0, 0) != 0) {
         return errno;
     }
@@ -597,9 +563,8 @@ static int do_PARENT_DEATH(struct builder *b, const struct step *s)
     return (report.revents & POLLERR) != 0 ? ECANCELED : 0;
 }
 
-static int do_LANDLOCK_RULES(struct builder *b, const struct step *s)
+static int do_LANDLOCK_RULES(struct builder *b, const struct step *)
 {
-    (void)s;
     int ruleset = -1;
     int error = landlock_guest_open(&ruleset);
     if (error != 0) {
@@ -621,9 +586,8 @@ static int do_LANDLOCK_EXEC(struct builder *b, const struct step *s)
     return b->ruleset_fd >= 0 ? landlock_guest_add(b->ruleset_fd, s->path) : 0;
 }
 
-static int do_LANDLOCK(struct builder *b, const struct step *s)
+static int do_LANDLOCK(struct builder *b, const struct step *)
 {
-    (void)s;
     return landlock_guest_enter(b->ruleset_fd, landlock_abi());
 }
 

@@ -30,10 +30,9 @@ uint64_t host_rig_turn(struct host_rig *rig)
 
 /* ---- Cells ---- */
 
-static void on_ready(void *data, struct id128 instance, const struct instance_made *made)
+static void on_ready(void *data, struct id128 instance, const struct instance_made *)
 {
     struct host_rig *rig = data;
-    (void)made;
     if (check_cell_is(&rig->cell, instance)) {
         check_cell_ready(&rig->cell);
     }
@@ -50,10 +49,9 @@ static void on_parked(void *data, struct id128 instance, int pid, const char *wh
     }
 }
 
-static void on_ended(void *data, struct id128 instance, enum status_code code, const char *message)
+static void on_ended(void *data, struct id128 instance, enum status_code, const char *message)
 {
     struct host_rig *rig = data;
-    (void)code;
     if (check_cell_is(&rig->cell, instance)) {
         check_cell_ended(&rig->cell, message);
     }
@@ -301,14 +299,12 @@ void host_rig_note(struct host_rig *rig, const char *check, const char *gpu,
 
 /* ---- Opening and closing ---- */
 
-static void on_pulse(uv_timer_t *timer)
+static void on_pulse(uv_timer_t *)
 {
-    (void)timer;
 }
 
-static void on_signal(uv_signal_t *handle, int number)
+static void on_signal(uv_signal_t *handle, int)
 {
-    (void)number;
     ((struct host_rig *)handle->data)->interrupted = true;
 }
 

@@ -521,11 +521,10 @@ void agent_core_instance_fetch(struct agent_core *c, uint64_t now_us, struct id1
     instance_event(c, i, STATUS_OK); /* Each report restarts the leader's clock for the start. */
 }
 
-void agent_core_instance_ready(struct agent_core *c, uint64_t now_us, struct id128 instance,
+void agent_core_instance_ready(struct agent_core *c, uint64_t, struct id128 instance,
                                uint32_t concurrency, uint64_t startup_us,
                                const struct instance_report *how)
 {
-    (void)now_us;
     struct core_instance *i = core_instance_find(c, instance);
     if (i == NULL || i->state != INSTANCE_STARTING) {
         return;

@@ -355,11 +355,9 @@ static void work_put(struct egress *e, struct work *w)
 /* ---- Changes by others ---- */
 
 /* Nothing more is waited for until somebody has looked: what can be read stays so until then. */
-static void on_changes(uv_poll_t *poll, int status, int events)
+static void on_changes(uv_poll_t *poll, int, int)
 {
     struct egress *e = poll->data;
-    (void)status;
-    (void)events;
     (void)uv_poll_stop(poll);
     struct work *w = e->closed == NULL ? work_new(WORK_LOOK, "") : NULL;
     if (w != NULL) {

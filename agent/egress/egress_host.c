@@ -40,10 +40,9 @@ static struct status text_write(const char *path, const void *text, size_t size,
     return written ? status_ok() : file_error(msg, "write", path);
 }
 
-static void count_one(void *arg, const char *id)
+static void count_one(void *arg, const char *)
 {
     size_t *count = arg;
-    (void)id;
     (*count)++;
 }
 

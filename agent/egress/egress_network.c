@@ -70,10 +70,9 @@ bool egress_cell_find(const struct egress_host *h, const char *id, struct egress
     return true;
 }
 
-static struct status loopback_up(void *arg, struct errmsg *msg)
+static struct status loopback_up(void *, struct errmsg *msg)
 {
     struct rtnl *r;
-    (void)arg;
     TRY(rtnl_open(&r, msg));
     struct status s = rtnl_link_up(r, "lo", msg);
     rtnl_close(r);

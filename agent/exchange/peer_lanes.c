@@ -4,9 +4,8 @@
 #include "agent/exchange/snapshot_serve.h"
 #include "common/net/lane.h"
 
-static bool admits(void *data, const struct identity *peer)
+static bool admits(void *, const struct identity *peer)
 {
-    (void)data;
     return peer->role == ROLE_AGENT;
 }
 

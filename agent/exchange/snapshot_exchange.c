@@ -40,28 +40,20 @@ static void maybe_closed(struct snapshot_exchange *x)
 
 /* ---- Links, which are refused ---- */
 
-static void on_open(void *data, struct link *l)
+static void on_open(void *, struct link *l)
 {
-    (void)data;
     LOG_WARN("connection refused: this port serves only the lanes of agents",
              LOG_STR("role", role_name(link_peer(l)->role)),
              LOG_STR("name", link_peer(l)->name.text), LOG_STR("address", link_address(l)));
     link_close(l, true, "only agents may fetch snapshots and images, and only on lanes");
 }
 
-static void on_message(void *data, struct link *l, struct bytes payload)
+static void on_message(void *, struct link *, struct bytes)
 {
-    (void)data;
-    (void)l;
-    (void)payload;
 }
 
-static void on_close(void *data, struct link *l, struct status why, const char *reason)
+static void on_close(void *, struct link *, struct status, const char *)
 {
-    (void)data;
-    (void)l;
-    (void)why;
-    (void)reason;
 }
 
 static bool on_allow(void *data, const struct identity *peer)
@@ -125,9 +117,8 @@ static void part_closed(void *data)
     maybe_closed(x);
 }
 
-static void ignore(void *data)
+static void ignore(void *)
 {
-    (void)data;
 }
 
 struct status snapshot_exchange_open(struct snapshot_exchange **out,

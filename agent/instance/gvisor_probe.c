@@ -117,27 +117,23 @@ static void maybe_answered(struct gvisor *g)
     }
 }
 
-static void on_exit_seen(uv_process_t *process, int64_t code, int signal)
+static void on_exit_seen(uv_process_t *process, int64_t, int)
 {
     struct gvisor *g = process->data;
-    (void)code;
-    (void)signal;
     g->ended = true;
     uv_close((uv_handle_t *)process, on_handle_closed);
     maybe_answered(g);
 }
 
-static void on_room(uv_handle_t *handle, size_t suggested, uv_buf_t *out)
+static void on_room(uv_handle_t *handle, size_t, uv_buf_t *out)
 {
     struct gvisor *g = handle->data;
-    (void)suggested;
     *out = uv_buf_init(g->answer + g->answer_size, (unsigned)(ANSWER_BYTES_MAX - g->answer_size));
 }
 
-static void on_heard(uv_stream_t *stream, ssize_t size, const uv_buf_t *buf)
+static void on_heard(uv_stream_t *stream, ssize_t size, const uv_buf_t *)
 {
     struct gvisor *g = stream->data;
-    (void)buf;
     if (size >= 0) {
         g->answer_size += (size_t)size;
         return;

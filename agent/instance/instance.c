@@ -284,11 +284,9 @@ bool instance_cell_read(struct instance *i)
     }
 }
 
-static void on_client(uv_poll_t *poll, int status, int events)
+static void on_client(uv_poll_t *poll, int, int)
 {
     struct instance *i = poll->data;
-    (void)status;
-    (void)events;
     if (i->client.open && !instance_cell_read(i)) {
         client_stop(i);
     }
@@ -341,11 +339,9 @@ void instance_group_end(struct instance *i)
     }
 }
 
-static void on_process(uv_poll_t *poll, int status, int events)
+static void on_process(uv_poll_t *poll, int, int)
 {
     struct instance *i = poll->data;
-    (void)status;
-    (void)events;
     (void)uv_poll_stop(poll);
     if (i->client.open) {
         (void)instance_cell_read(i);

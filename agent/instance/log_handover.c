@@ -16,10 +16,9 @@ struct next_logs {
     size_t count;
 };
 
-static void next_note(void *data, struct id128 instance, const char *function, bool running)
+static void next_note(void *data, struct id128 instance, const char *function, bool)
 {
     struct next_logs *next = data;
-    (void)running;
     size_t at = next->count;
     while (at > 0 && id_compare(next->instances[at - 1], instance) > 0) {
         at--;

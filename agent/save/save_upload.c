@@ -75,10 +75,9 @@ static void chunk_read(uv_work_t *work)
                          : image_map_list(map, index - map->count, &u->chunk);
 }
 
-static void on_read(uv_work_t *work, int status)
+static void on_read(uv_work_t *work, int)
 {
     struct save_upload *u = work->data;
-    (void)status;
     u->reading = false;
     if (!status_is_ok(u->read_status)) {
         u->status = status_fail(&u->msg, u->read_status.code, "the node cannot read the layer");

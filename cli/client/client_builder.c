@@ -32,9 +32,8 @@ static struct status ask_send(uint64_t request, struct bytes message)
     return s;
 }
 
-static struct status builder_send(struct client *c, struct server_slot *to, const struct message *m)
+static struct status builder_send(struct client *c, struct server_slot *, const struct message *m)
 {
-    (void)to;
     c->encode.size = 0;
     TRY(message_encode(m, &c->encode));
     return ask_send(m->request, bytes_of(c->encode.data, c->encode.size));
@@ -73,10 +72,8 @@ static void answer_take(struct client *c, const struct runner_answer *a)
 }
 
 /* The runner closes the channel only when it ends, and all processes with it. */
-static void on_readable(uv_poll_t *poll, int status, int events)
+static void on_readable(uv_poll_t *poll, int, int)
 {
-    (void)status;
-    (void)events;
     struct runner_frame frame;
     while (channel_next(&agent.channel, false, &frame) == CHANNEL_FRAME) {
         const struct runner_answer answer = runner_answer_decode(&frame);
@@ -89,15 +86,13 @@ static struct status builder_explain(const struct client *c, struct errmsg *msg)
     return status_fail(msg, c->outcome.code, "%s", c->failed);
 }
 
-static uint32_t builder_leader_reads(const struct client *c)
+static uint32_t builder_leader_reads(const struct client *)
 {
-    (void)c;
     return agent.reads;
 }
 
-static const char *builder_cluster(const struct client *c)
+static const char *builder_cluster(const struct client *)
 {
-    (void)c;
     return "";
 }
 

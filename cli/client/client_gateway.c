@@ -5,9 +5,8 @@
 
 /* ---- The transport ---- */
 
-static struct status web_send(struct client *c, struct server_slot *to, const struct message *m)
+static struct status web_send(struct client *c, struct server_slot *, const struct message *m)
 {
-    (void)to;
     return gateway_send(c->gateway, m, !client_repeatable(m));
 }
 

@@ -53,10 +53,9 @@ static void over(struct asking *a, struct fanout_scheduler *of)
     }
 }
 
-static void on_hello(void *data, size_t peer, const struct hello *hello)
+static void on_hello(void *data, size_t peer, const struct hello *)
 {
     struct asking *a = data;
-    (void)hello;
     if (!a->survey->each[peer].over &&
         !status_is_ok(message_hub_send(&a->hub, peer, &a->request))) {
         over(a, &a->survey->each[peer]);

@@ -80,9 +80,8 @@ static void on_watch_closed(uv_handle_t *handle)
     mem_free(handle);
 }
 
-static int socket_watch(CURL *easy, curl_socket_t fd, int what, void *data, void *known)
+static int socket_watch(CURL *, curl_socket_t fd, int what, void *data, void *known)
 {
-    (void)easy;
     struct https *h = data;
     struct watch *w = known;
     if (what == CURL_POLL_REMOVE) {
@@ -104,9 +103,8 @@ static int socket_watch(CURL *easy, curl_socket_t fd, int what, void *data, void
     return 0;
 }
 
-static int timer_set(CURLM *multi, long ms, void *data)
+static int timer_set(CURLM *, long ms, void *data)
 {
-    (void)multi;
     struct https *h = data;
     CHECK((ms < 0 ? uv_timer_stop(&h->timer)
                   : uv_timer_start(&h->timer, on_timer, (uint64_t)ms, 0)) == 0);
@@ -116,12 +114,8 @@ static int timer_set(CURLM *multi, long ms, void *data)
 /* ---- Posts ---- */
 
 /* libcurl sends even a POST again when a connection that it reuses ends without a response. */
-static int on_connected(void *data, char *peer, char *own, int peer_port, int own_port)
+static int on_connected(void *data, char *, char *, int, int)
 {
-    (void)peer;
-    (void)own;
-    (void)peer_port;
-    (void)own_port;
     struct https_post *p = data;
     if (p->sent && p->once) {
         return CURL_PREREQFUNC_ABORT;
@@ -131,9 +125,8 @@ static int on_connected(void *data, char *peer, char *own, int peer_port, int ow
 }
 
 /* libcurl before 7.80 has no on_connected, and tells of a request only here. */
-static int on_trace(CURL *easy, curl_infotype type, char *text, size_t size, void *data)
+static int on_trace(CURL *, curl_infotype type, char *text, size_t size, void *data)
 {
-    (void)easy;
     struct https_post *p = data;
     p->sent = p->sent || (type == CURLINFO_HEADER_OUT && size > 4 && memcmp(text, "POST", 4) == 0);
     return 0;

@@ -40,9 +40,8 @@ static struct status role_check(struct cluster_file *f, struct entry *e, struct 
     return status_ok();
 }
 
-static struct status namespace_check(struct cluster_file *f, struct entry *e, struct errmsg *msg)
+static struct status namespace_check(struct cluster_file *, struct entry *e, struct errmsg *msg)
 {
-    (void)f;
     struct name name;
     TRY(name_parse("namespace", e->name, strlen(e->name), &name, msg));
     if (strcmp(e->name, access_cluster.text) == 0 || strlen(e->name) + 2 > NAME_BYTES_MAX) {
@@ -54,9 +53,8 @@ static struct status namespace_check(struct cluster_file *f, struct entry *e, st
                : status_ok();
 }
 
-static struct status sso_check(struct cluster_file *f, struct entry *e, struct errmsg *msg)
+static struct status sso_check(struct cluster_file *, struct entry *e, struct errmsg *msg)
 {
-    (void)f;
     struct sso_options options = {{NULL}};
     struct status s = given(e, "issuer") != NULL && given(e, "client") != NULL
                           ? status_ok()
@@ -163,9 +161,8 @@ static struct status pool_check(struct cluster_file *f, struct entry *e, struct 
 }
 
 /* A missing file may stand for keys that the cluster has. */
-static struct status backup_check(struct cluster_file *f, struct entry *e, struct errmsg *msg)
+static struct status backup_check(struct cluster_file *, struct entry *e, struct errmsg *msg)
 {
-    (void)f;
     if (given(e, "to") == NULL) {
         return status_fail(msg, STATUS_INVALID,
                            "needs the key to, such as file:/PATH or s3://BUCKET/PREFIX");
@@ -191,10 +188,8 @@ static struct status backup_check(struct cluster_file *f, struct entry *e, struc
 }
 
 /* A missing file may stand for the URL that the cluster has. */
-static struct status webhook_entry_check(struct cluster_file *f, struct entry *e,
-                                         struct errmsg *msg)
+static struct status webhook_entry_check(struct cluster_file *, struct entry *e, struct errmsg *msg)
 {
-    (void)f;
     enum webhook_kind kind = WEBHOOK_ALERTS;
     TRY(webhook_parse(e->name, &kind, msg));
     if (entry_field(e, "url_file") == NULL) {

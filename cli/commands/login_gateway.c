@@ -27,9 +27,8 @@ enum { ANSWER_BYTES_MAX = 64 << 10, ANSWER_MS = 60 * 1000 };
 
 /* ---- Requests ---- */
 
-static void on_moved(void *data)
+static void on_moved(void *)
 {
-    (void)data;
 }
 
 static void on_deadline(uv_timer_t *timer)

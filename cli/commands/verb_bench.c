@@ -20,9 +20,8 @@ struct bench {
     char first_error[ERRMSG_BYTES_MAX];
 };
 
-static enum client_fill fill(void *data, uint32_t place, struct message *m)
+static enum client_fill fill(void *data, uint32_t, struct message *m)
 {
-    (void)place;
     const struct bench *b = data;
     *m = (struct message){
         .type = MESSAGE_CALL,
@@ -30,9 +29,8 @@ static enum client_fill fill(void *data, uint32_t place, struct message *m)
     return CLIENT_FILLED;
 }
 
-static void done(void *data, uint32_t place, const struct message *answer, uint64_t took_us)
+static void done(void *data, uint32_t, const struct message *answer, uint64_t took_us)
 {
-    (void)place;
     struct bench *b = data;
     const char *text, *leader;
     struct status s = client_answer_status(answer, &text, &leader);

@@ -231,11 +231,8 @@ static struct status piece_take(void *data, const struct audit_data *piece, stru
                : audit_head_check(bytes_of(piece->head, strlen(piece->head)), g->ca, &g->head, msg);
 }
 
-static struct status piece_skip(void *data, const struct audit_data *piece, struct errmsg *msg)
+static struct status piece_skip(void *, const struct audit_data *, struct errmsg *)
 {
-    (void)data;
-    (void)piece;
-    (void)msg;
     return status_ok();
 }
 

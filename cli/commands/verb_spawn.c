@@ -297,10 +297,9 @@ static void each_print(struct each *e)
                   e->input_bytes, "accepted");
 }
 
-static void each_done(void *data, uint32_t place, const struct message *answer, uint64_t took_us)
+static void each_done(void *data, uint32_t place, const struct message *answer, uint64_t)
 {
     struct each *e = data;
-    (void)took_us;
     struct each_line *l = &e->window[e->line_of[place]];
     const char *text, *leader;
     l->status = client_answer_status(answer, &text, &leader);

@@ -332,24 +332,17 @@ const char *backup_file_incomplete(const struct backup_file *f)
 
 /* ---- Rehearsing ---- */
 
-static void on_send(void *data, uint64_t peer, const struct message *m)
+static void on_send(void *, uint64_t, const struct message *)
 {
-    (void)data;
-    (void)peer;
-    (void)m;
 }
 
-static struct status on_propose(void *data, uint64_t ticket, const struct command *c)
+static struct status on_propose(void *, uint64_t, const struct command *)
 {
-    (void)data;
-    (void)ticket;
-    (void)c;
     return status_of(STATUS_UNSUPPORTED);
 }
 
-static uint64_t on_random(void *data)
+static uint64_t on_random(void *)
 {
-    (void)data;
     return 0;
 }
 

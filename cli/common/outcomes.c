@@ -397,11 +397,9 @@ static void slot_keep(struct outcomes *o, struct outcome_slot *s, const struct o
     o->largest_bytes = s->bytes >= o->largest_bytes ? s->bytes + 1 : o->largest_bytes;
 }
 
-static void outcomes_done(void *data, uint32_t place, const struct message *answer,
-                          uint64_t took_us)
+static void outcomes_done(void *data, uint32_t place, const struct message *answer, uint64_t)
 {
     struct outcomes *o = data;
-    (void)took_us;
     struct outcome_slot *s = &o->window[o->slot_of[place]];
     const char *text = "";
     s->asked = false;

@@ -191,10 +191,9 @@ struct client *cli_connect(struct cli *cli, int *code)
     return client;
 }
 
-bool cli_ask(struct cli *cli, struct client *c, const struct message *m, uint32_t timeout_ms,
+bool cli_ask(struct cli *, struct client *c, const struct message *m, uint32_t timeout_ms,
              struct arena *a, struct message *answer, int *code)
 {
-    (void)cli;
     struct errmsg msg = {.text = ""};
     struct status s = client_ask(c, m, timeout_ms, a, answer, &msg);
     if (!status_is_ok(s)) {
@@ -367,10 +366,9 @@ struct records cli_rows(struct client *c, const char *what, const char *name, ui
     return status_is_ok(s) ? r : (struct records){.code = s.code};
 }
 
-bool cli_records(struct cli *cli, struct client *c, const char *what, const char *name,
+bool cli_records(struct cli *, struct client *c, const char *what, const char *name,
                  struct arena *a, struct records *out, int *code)
 {
-    (void)cli;
     struct errmsg msg = {.text = ""};
     struct status s = cli_records_ask(c, what, name, a, out, &msg);
     *code = status_is_ok(s) ? *code : cli_fail(s, msg.text);

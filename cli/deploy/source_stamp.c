@@ -66,9 +66,8 @@ void source_scope_close(struct source_scope *scope)
     *scope = (struct source_scope){};
 }
 
-static bool is_socket_or_modules(const void *data, const char *path, mode_t mode)
+static bool is_socket_or_modules(const void *, const char *path, mode_t mode)
 {
-    (void)data;
     return S_ISSOCK(mode) || strcmp(basename(path), "node_modules") == 0;
 }
 

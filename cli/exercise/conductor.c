@@ -54,9 +54,8 @@ struct conductor {
 
 static atomic_bool interrupted;
 
-static void on_signal(int number)
+static void on_signal(int)
 {
-    (void)number;
     atomic_store(&interrupted, true);
 }
 

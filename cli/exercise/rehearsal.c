@@ -178,10 +178,8 @@ static struct status probe_spawn(struct rehearsal *r, int number, struct id128 *
 
 /* ---- restore-backup ---- */
 
-static void item_say(void *data, const char *item, const struct record *row)
+static void item_say(void *, const char *item, const struct record *)
 {
-    (void)data;
-    (void)row;
     shadow_say(SHADOW_ITEM, "%s", item);
 }
 

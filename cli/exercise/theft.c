@@ -128,17 +128,14 @@ void theft_plan(struct client *c, struct trial *t)
 
 /* ---- Connections of the thief ---- */
 
-static void on_hello(void *data, size_t peer, const struct hello *hello)
+static void on_hello(void *data, size_t peer, const struct hello *)
 {
-    (void)hello;
     struct theft *f = data;
     f->contacts[peer].state = ACCEPTED;
 }
 
-static void on_down(void *data, size_t peer, enum hub_down how, struct status why,
-                    const char *reason)
+static void on_down(void *data, size_t peer, enum hub_down how, struct status why, const char *)
 {
-    (void)reason;
     struct theft *f = data;
     struct contact *k = &f->contacts[peer];
     if (how == HUB_CLOSED && k->state == ACCEPTED) {

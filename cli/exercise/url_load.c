@@ -45,10 +45,8 @@ struct url_load {
 
 /* ---- One visit ---- */
 
-static size_t body_drop(const char *data, size_t size, size_t count, void *unused)
+static size_t body_drop(const char *, size_t size, size_t count, void *)
 {
-    (void)data;
-    (void)unused;
     return size * count;
 }
 

@@ -164,10 +164,9 @@ struct census {
 };
 
 /* The unpacker has bounded the depth. */
-static struct status entry_count(void *data, const char *name, const struct erofs_inode *n)
+static struct status entry_count(void *data, const char *, const struct erofs_inode *n)
 {
     struct census *c = data;
-    (void)name;
     c->large_names += S_ISREG(n->mode) && n->bytes >= FILE_BYTES_MIN;
     return S_ISDIR(n->mode) ? erofs_list(&c->image, n, entry_count, c) : status_ok();
 }

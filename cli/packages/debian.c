@@ -196,9 +196,8 @@ static struct status debian_install(struct build *b)
     return lock_of_status(b, build_text(b, "%s/run/status", b->work));
 }
 
-static void debian_announce(struct build *b, const char *tree)
+static void debian_announce(struct build *b, const char *)
 {
-    (void)tree;
     const struct words lines = build_lines(b, b->lock);
     b->project->python_version = build_python_version(b, value_after(&lines, "python3="));
 }

@@ -291,9 +291,8 @@ static enum step_result step_forget(void *data, struct rolling_item *item)
 }
 
 /* The scheduler is revoked by now, so it sets its data aside instead of deleting it. */
-static enum step_result step_clear(void *data, struct rolling_item *item)
+static enum step_result step_clear(void *, struct rolling_item *item)
 {
-    (void)data;
     return leave(remote_host_of(item), remote_host_of(item)->removal.roles, "--force");
 }
 

@@ -119,9 +119,8 @@ static enum step_result step_install(void *data, struct rolling_item *item)
 }
 
 /* Only a host without any role: the problems of a role that it has are for the join to repair. */
-static enum step_result step_check(void *data, struct rolling_item *item)
+static enum step_result step_check(void *, struct rolling_item *item)
 {
-    (void)data;
     struct remote_host *h = remote_host_of(item);
     char roles[ROLES_TEXT_BYTES];
     for (size_t role = 0; role < HOST_ROLES; role++) {
@@ -150,9 +149,8 @@ static enum step_result step_tools(void *data, struct rolling_item *item)
     return up_plan_adds_tools(h, &((struct up *)data)->known) ? build_tools_install(h) : STEP_DONE;
 }
 
-static enum step_result step_micromamba(void *data, struct rolling_item *item)
+static enum step_result step_micromamba(void *, struct rolling_item *item)
 {
-    (void)data;
     return build_tools_complete(remote_host_of(item));
 }
 

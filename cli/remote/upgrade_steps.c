@@ -86,9 +86,8 @@ static enum step_result step_calls_finish(void *data, struct rolling_item *item)
 }
 
 /* The file keeps the GPUs of before the first try, since a failed try may have broken them. */
-static enum step_result step_mark(void *data, struct rolling_item *item)
+static enum step_result step_mark(void *, struct rolling_item *item)
 {
-    (void)data;
     struct remote_host *h = remote_host_of(item);
     char gpus[FACT_BYTES];
     (void)snprintf(gpus, sizeof gpus, "%zu %zu %zu", h->proof.healthy, h->proof.usable,
@@ -99,9 +98,8 @@ static enum step_result step_mark(void *data, struct rolling_item *item)
         bytes_of(NULL, 0));
 }
 
-static enum step_result step_unmark(void *data, struct rolling_item *item)
+static enum step_result step_unmark(void *, struct rolling_item *item)
 {
-    (void)data;
     return remote_host_run(remote_host_of(item), "rm -f " UNVERIFIED_FILE, (const char *[]){NULL},
                            bytes_of(NULL, 0));
 }

@@ -287,9 +287,8 @@ static size_t batch_size(const struct roll *r, size_t away, const struct roll_no
     return away < r->away_max ? r->away_max - away : next->away;
 }
 
-static size_t admit(void *data, struct rolling_item *const *next, size_t count)
+static size_t admit(void *data, struct rolling_item *const *next, size_t)
 {
-    (void)count;
     struct roll *r = data;
     uint64_t until_ms = rolling_now_ms() + r->timeout_ms;
     for (bool told = false;; told = true) {

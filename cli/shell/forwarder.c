@@ -156,11 +156,8 @@ static void backlog_send(struct forwarder *f, struct backlog *b)
 }
 
 /* A signal ends the wait for a cluster that does not answer. */
-static uint64_t wait_limit(void *data, struct client *c, uint64_t waited_ms)
+static uint64_t wait_limit(void *, struct client *, uint64_t)
 {
-    (void)data;
-    (void)c;
-    (void)waited_ms;
     return poll(&(struct pollfd){.fd = events[0], .events = POLLIN}, 1, 0) == 1;
 }
 

@@ -49,9 +49,8 @@ static const int signals[] = {SIGINT, SIGTERM, SIGHUP};
 enum { SIGNALS = sizeof signals / sizeof signals[0] };
 static volatile sig_atomic_t interrupted;
 
-static void on_signal(int number)
+static void on_signal(int)
 {
-    (void)number;
     interrupted = 1;
 }
 

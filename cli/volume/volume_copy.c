@@ -95,12 +95,10 @@ static void upload_abort(struct volume_copy *c, const char *remote)
     }
 }
 
-static struct status on_put(void *data, const json_t *request, const json_t *answer,
-                            struct bytes piece)
+static struct status on_put(void *data, const json_t *request, const json_t *answer, struct bytes)
 {
     struct volume_copy *c = data;
     const char *remote = volume_text(request, "path");
-    (void)piece;
     TRY(status_prefix(c->msg, volume_answer_status(answer, c->msg), "%s", remote));
     if (json_is_true(json_object_get(request, "last")) && volume_number(request, "offset") == 0) {
         progress(c, remote, volume_number(request, "length"), 0);

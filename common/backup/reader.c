@@ -47,10 +47,9 @@ struct status backup_source_fd(void *fd, void *into, size_t size, size_t *got, s
 }
 
 struct status backup_source_bytes(void *bytes, void *into, size_t size, size_t *got,
-                                  struct errmsg *msg)
+                                  struct errmsg *)
 {
     struct bytes *from = bytes;
-    (void)msg;
     *got = from->size < size ? from->size : size;
     if (*got > 0) {
         memcpy(into, from->data, *got);

@@ -88,9 +88,8 @@ static struct status wall_parse(const struct yamlnode *n, void *walls, struct er
     return status_ok();
 }
 
-static struct status cgroup_parse(const struct yamlnode *n, void *walls, struct errmsg *msg)
+static struct status cgroup_parse(const struct yamlnode *n, void *walls, struct errmsg *)
 {
-    (void)msg;
     *(wall_set *)walls |= yamldoc_off(n->text) ? WALLS_CGROUP : 0;
     return status_ok();
 }

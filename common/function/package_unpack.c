@@ -266,10 +266,9 @@ struct status package_unpack(package_read_fn read, void *data, const char *folde
     return s;
 }
 
-static struct status bytes_read(void *data, struct bytes *piece, struct errmsg *msg)
+static struct status bytes_read(void *data, struct bytes *piece, struct errmsg *)
 {
     struct bytes *rest = data;
-    (void)msg;
     *piece = *rest;
     *rest = bytes_of(NULL, 0);
     return status_ok();

@@ -21,22 +21,16 @@ static struct status openssl_fail(struct errmsg *msg, enum status_code code, con
 }
 
 /* A key with a passphrase is refused instead of asking on the terminal. */
-static int no_passphrase(char *out, int size, int writing, void *arg)
+static int no_passphrase(char *, int, int, void *)
 {
-    (void)out;
-    (void)size;
-    (void)writing;
-    (void)arg;
     return -1;
 }
 
-static int on_alpn(SSL *ssl, const unsigned char **chosen, unsigned char *chosen_size,
-                   const unsigned char *offered, unsigned offered_size, void *arg)
+static int on_alpn(SSL *, const unsigned char **chosen, unsigned char *chosen_size,
+                   const unsigned char *offered, unsigned offered_size, void *)
 {
     static const unsigned char ours[] = "\x02h2\x08http/1.1\x08http/1.0";
     unsigned char *found = NULL;
-    (void)ssl;
-    (void)arg;
     if (offered_size == 0 ||
         SSL_select_next_proto(&found, chosen_size, ours, sizeof ours - 1, offered, offered_size) !=
             OPENSSL_NPN_NEGOTIATED) {

@@ -163,10 +163,9 @@ void http_conn_greet(struct http_conn *c)
     http_conn_wake(&c->session);
 }
 
-static void on_room_wanted(uv_handle_t *handle, size_t suggested, uv_buf_t *room)
+static void on_room_wanted(uv_handle_t *handle, size_t, uv_buf_t *room)
 {
     struct http_conn *c = handle->data;
-    (void)suggested;
     *room = uv_buf_init((char *)c->server->wire, HTTP_READ_BYTES);
 }
 

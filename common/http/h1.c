@@ -45,10 +45,9 @@ static struct http_exchange *current(const struct h1 *h)
 
 /* llhttp tells of a text when it stands at the character behind it, and may look at that again: so
  * the texts get their ends afterwards, in head_cut. */
-static int on_url(llhttp_t *parser, const char *at, size_t size)
+static int on_url(llhttp_t *parser, const char *at, size_t)
 {
     struct h1 *h = parser->data;
-    (void)size;
     h->target = current(h)->text + (at - current(h)->text);
     return 0;
 }
@@ -94,9 +93,8 @@ static int on_body(llhttp_t *parser, const char *at, size_t size)
     return 0;
 }
 
-static int on_message_complete(llhttp_t *parser)
+static int on_message_complete(llhttp_t *)
 {
-    (void)parser;
     return HPE_PAUSED;
 }
 

@@ -149,12 +149,10 @@ static struct status header_keep(struct h2 *h, struct bytes name, struct bytes v
     return buffer_append(&h->text, value.data, value.size + 1);
 }
 
-static int on_header(nghttp2_session *nghttp2, const nghttp2_frame *frame, nghttp2_rcbuf *name,
-                     nghttp2_rcbuf *value, uint8_t flags, void *data)
+static int on_header(nghttp2_session *, const nghttp2_frame *frame, nghttp2_rcbuf *name,
+                     nghttp2_rcbuf *value, uint8_t, void *data)
 {
     struct h2 *h = ((struct http_session *)data)->state;
-    (void)nghttp2;
-    (void)flags;
     if (!is_request(frame) || h->head.refused) { /* Trailers are ignored. */
         return 0;
     }
@@ -169,25 +167,20 @@ static int on_header(nghttp2_session *nghttp2, const nghttp2_frame *frame, nghtt
     return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
 }
 
-static int on_invalid_header(nghttp2_session *nghttp2, const nghttp2_frame *frame,
-                             nghttp2_rcbuf *name, nghttp2_rcbuf *value, uint8_t flags, void *data)
+static int on_invalid_header(nghttp2_session *, const nghttp2_frame *frame, nghttp2_rcbuf *,
+                             nghttp2_rcbuf *, uint8_t, void *data)
 {
     struct h2 *h = ((struct http_session *)data)->state;
-    (void)nghttp2;
-    (void)name;
-    (void)value;
-    (void)flags;
     h->head.invalid |= is_request(frame);
     return 0;
 }
 
 /* Only the message tells which header nghttp2 does not take. It has the value too, which may be a
  * secret, and so goes nowhere. */
-static int on_error(nghttp2_session *nghttp2, int error, const char *text, size_t size, void *data)
+static int on_error(nghttp2_session *, int error, const char *text, size_t size, void *data)
 {
     static const char length[] = "name: [content-length]";
     struct h2 *h = ((struct http_session *)data)->state;
-    (void)nghttp2;
     h->head.length_bad =
         error == NGHTTP2_ERR_HTTP_HEADER && memmem(text, size, length, strlen(length)) != NULL;
     return 0;
@@ -301,12 +294,10 @@ static int on_frame(nghttp2_session *nghttp2, const nghttp2_frame *frame, void *
     return s->broken ? NGHTTP2_ERR_CALLBACK_FAILURE : 0;
 }
 
-static int on_invalid_frame(nghttp2_session *nghttp2, const nghttp2_frame *frame, int error,
-                            void *data)
+static int on_invalid_frame(nghttp2_session *, const nghttp2_frame *frame, int error, void *data)
 {
     struct http_session *s = data;
     const struct h2 *h = s->state;
-    (void)nghttp2;
     s->shared->stats.refusals_total[HTTP_CAUSE_MALFORMED]++;
     if (is_request(frame) &&
         (error == NGHTTP2_ERR_HTTP_HEADER || error == NGHTTP2_ERR_HTTP_MESSAGING)) {
@@ -365,11 +356,10 @@ static void windows_open(struct http_session *s)
     }
 }
 
-static int on_data(nghttp2_session *nghttp2, uint8_t flags, int32_t id, const uint8_t *piece,
-                   size_t size, void *data)
+static int on_data(nghttp2_session *nghttp2, uint8_t, int32_t id, const uint8_t *piece, size_t size,
+                   void *data)
 {
     struct http_exchange *x = nghttp2_session_get_stream_user_data(nghttp2, id);
-    (void)flags;
     submitted(data, nghttp2_session_consume_connection(nghttp2, size));
     if (x != NULL) {
         http_exchange_body(x, bytes_of(piece, size));
@@ -380,9 +370,8 @@ static int on_data(nghttp2_session *nghttp2, uint8_t flags, int32_t id, const ui
 }
 
 /* nghttp2 decodes no header of more than 64 KiB, and its GOAWAY does not say so. */
-static int on_frame_ready(nghttp2_session *nghttp2, const nghttp2_frame *frame, void *data)
+static int on_frame_ready(nghttp2_session *, const nghttp2_frame *frame, void *data)
 {
-    (void)nghttp2;
     if (frame->hd.type != NGHTTP2_GOAWAY || frame->goaway.error_code != NGHTTP2_COMPRESSION_ERROR) {
         return 0;
     }
@@ -404,12 +393,11 @@ static int on_frame_sent(nghttp2_session *nghttp2, const nghttp2_frame *frame, v
     return 0;
 }
 
-static int on_stream_close(nghttp2_session *nghttp2, int32_t id, uint32_t error, void *data)
+static int on_stream_close(nghttp2_session *nghttp2, int32_t id, uint32_t, void *data)
 {
     struct http_session *s = data;
     const struct h2 *h = s->state;
     struct http_exchange *x = nghttp2_session_get_stream_user_data(nghttp2, id);
-    (void)error;
     if (x != NULL) {
         (void)nghttp2_session_set_stream_user_data(nghttp2, id, NULL);
         http_exchange_free(x);
@@ -567,11 +555,9 @@ static void pending_trim(struct http_exchange *x)
 }
 
 static ssize_t on_data_wanted(nghttp2_session *nghttp2, int32_t id, uint8_t *out, size_t room,
-                              uint32_t *flags, nghttp2_data_source *source, void *data)
+                              uint32_t *flags, nghttp2_data_source *, void *)
 {
     struct http_exchange *x = nghttp2_session_get_stream_user_data(nghttp2, id);
-    (void)source;
-    (void)data;
     if (x == NULL || x->aborted || (h2_queued(x) == 0 && !x->ended)) {
         return NGHTTP2_ERR_DEFERRED;
     }

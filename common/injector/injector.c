@@ -70,9 +70,8 @@ static bool mark_create(const struct injector *j, const char *name)
     return fd >= 0;
 }
 
-static void kill_start(struct injector *j, const struct step *s)
+static void kill_start(struct injector *j, const struct step *)
 {
-    (void)s;
     (void)mark_create(j, FAULT_KILLED_FILE);
     (void)kill(getpid(), SIGKILL);
 }
@@ -138,39 +137,33 @@ static uint64_t network_total(const struct injector *j)
 }
 
 /* Below raft.free_min a leader refuses writes; below half of it a follower would drop entries. */
-static void full_start(struct injector *j, const struct step *s)
+static void full_start(struct injector *j, const struct step *)
 {
-    (void)s;
     disk_fault_set_free(j->config.free_bytes_min - j->config.free_bytes_min / 4);
 }
 
-static void full_end(struct injector *j)
+static void full_end(struct injector *)
 {
-    (void)j;
     disk_fault_set_free(0);
 }
 
-static uint64_t full_total(const struct injector *j)
+static uint64_t full_total(const struct injector *)
 {
-    (void)j;
     return disk_fault_full_total();
 }
 
-static void slow_start(struct injector *j, const struct step *s)
+static void slow_start(struct injector *, const struct step *s)
 {
-    (void)j;
     disk_fault_set_delay(s->delay_ms);
 }
 
-static void slow_end(struct injector *j)
+static void slow_end(struct injector *)
 {
-    (void)j;
     disk_fault_set_delay(0);
 }
 
-static uint64_t slow_total(const struct injector *j)
+static uint64_t slow_total(const struct injector *)
 {
-    (void)j;
     return disk_fault_delayed_total();
 }
 

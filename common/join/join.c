@@ -260,11 +260,10 @@ static void on_message(void *data, struct link *l, struct bytes payload)
     arena_reset(&j->arena);
 }
 
-static void on_close(void *data, struct link *l, struct status why, const char *reason)
+static void on_close(void *data, struct link *l, struct status, const char *reason)
 {
     struct joining *j = data;
     struct join_peer *p = link_data(l);
-    (void)why;
     if (p == NULL) {
         return;
     }
@@ -277,10 +276,9 @@ static void on_close(void *data, struct link *l, struct status why, const char *
     }
 }
 
-static void on_dial_failed(void *data, const char *address, struct status why, const char *reason)
+static void on_dial_failed(void *data, const char *address, struct status, const char *reason)
 {
     struct joining *j = data;
-    (void)why;
     (void)snprintf(j->last, sizeof j->last, "%.80s: %.150s", address, reason);
     if (!j->done && strncmp(reason, REFUSED_AS_REVOKED, strlen(REFUSED_AS_REVOKED)) == 0) {
         finish(j, status_fail(j->msg, STATUS_DENIED, "join: the join token was revoked"));

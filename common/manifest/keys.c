@@ -153,9 +153,8 @@ bool variable_sounds_secret(const char *name)
     return false;
 }
 
-struct status manifest_env_check(const char *key, const char *value, struct errmsg *msg)
+struct status manifest_env_check(const char *key, const char *, struct errmsg *msg)
 {
-    (void)value;
     return variable_check(key, msg);
 }
 

@@ -58,9 +58,8 @@ uint64_t hub_random(struct link_hub *hub)
     return hub->random * UINT64_C(0x2545F4914F6CDD1D);
 }
 
-static void on_hurry(uv_idle_t *handle)
+static void on_hurry(uv_idle_t *)
 {
-    (void)handle;
 }
 
 void hub_hurry(struct link_hub *hub)
@@ -81,9 +80,8 @@ void hub_work(struct link_hub *hub, struct link *l)
 }
 
 /* hub_settle takes them up: all that is needed is that it runs. */
-static void on_stall_timer(uv_timer_t *timer)
+static void on_stall_timer(uv_timer_t *)
 {
-    (void)timer;
 }
 
 void hub_stall(struct link_hub *hub, struct link *l)

@@ -582,11 +582,9 @@ static void recv_take(struct link *l)
 }
 
 /* An error of the socket is the receive's to tell, after the bytes that came before it. */
-static void on_ready(uv_poll_t *poll, int status, int events)
+static void on_ready(uv_poll_t *poll, int, int)
 {
     struct link *l = poll->data;
-    (void)status;
-    (void)events;
     recv_post(l, l->ready_aio);
     if (nng_aio_result(l->ready_aio) == 0 && nng_aio_count(l->ready_aio) == 0) {
         nng_aio_cancel(l->ready_aio); /* Nothing was there after all: the loop must not wait. */

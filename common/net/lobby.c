@@ -21,9 +21,8 @@ enum {
     RESERVE_MIN = 2,
 };
 
-static uint64_t work_us(const struct clock *clock)
+static uint64_t work_us(const struct clock *)
 {
-    (void)clock;
     struct timespec t;
     CHECK(clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t) == 0);
     return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;

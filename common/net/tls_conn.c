@@ -34,11 +34,8 @@ static int wire_read(BIO *bio, char *data, int size)
     return (int)count;
 }
 
-static long wire_control(BIO *bio, int command, long number, void *pointer)
+static long wire_control(BIO *, int command, long, void *)
 {
-    (void)bio;
-    (void)number;
-    (void)pointer;
     return command == BIO_CTRL_FLUSH;
 }
 
@@ -75,14 +72,9 @@ static void move(struct tls_conn *c, enum tls_state to)
     c->state = to;
 }
 
-static void on_tls_message(int sent, int version, int type, const void *data, size_t size, SSL *ssl,
-                           void *arg)
+static void on_tls_message(int sent, int, int type, const void *, size_t, SSL *, void *arg)
 {
     struct tls_conn *c = arg;
-    (void)version;
-    (void)data;
-    (void)size;
-    (void)ssl;
     c->late += sent == 0 && type == SSL3_RT_HANDSHAKE && c->state == TLS_STATE_SECURED;
 }
 

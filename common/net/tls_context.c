@@ -191,9 +191,8 @@ static void chain_explain(struct tls_check *check, X509_STORE_CTX *ctx)
 }
 
 /* OpenSSL's verification and then ours. In the handshake of one connection. */
-static int on_verify(X509_STORE_CTX *ctx, void *arg)
+static int on_verify(X509_STORE_CTX *ctx, void *)
 {
-    (void)arg;
     SSL *ssl = X509_STORE_CTX_get_ex_data(ctx, SSL_get_ex_data_X509_STORE_CTX_idx());
     struct tls_check *check = ssl == NULL ? NULL : SSL_get_app_data(ssl);
     CHECK(check != NULL);
@@ -317,12 +316,8 @@ static BIO *text_bio(const char *pem)
 }
 
 /* A key with a passphrase is refused instead of asking on the terminal. */
-static int no_passphrase(char *out, int size, int writing, void *arg)
+static int no_passphrase(char *, int, int, void *)
 {
-    (void)out;
-    (void)size;
-    (void)writing;
-    (void)arg;
     return -1;
 }
 

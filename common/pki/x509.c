@@ -27,12 +27,8 @@ struct status x509_fail(struct errmsg *msg, enum status_code code, const char *w
 }
 
 /* Stands in for OpenSSL's default, which asks for a passphrase on the terminal. */
-static int no_passphrase(char *out, int size, int writing, void *data)
+static int no_passphrase(char *, int, int, void *)
 {
-    (void)out;
-    (void)size;
-    (void)writing;
-    (void)data;
     return -1;
 }
 

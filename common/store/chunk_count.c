@@ -15,11 +15,10 @@ struct tally {
 };
 
 static struct status tally_add(struct chunk_store *s, const struct chunk_file *f, void *arg,
-                               struct errmsg *msg)
+                               struct errmsg *)
 {
     struct tally *t = arg;
     struct stat st;
-    (void)msg;
     if (chunk_file_stat(s, f, &st)) {
         t->bytes += chunk_file_bytes(f, &st);
         t->files[f->sealed]++;

@@ -62,10 +62,9 @@ struct status instance_role_parse(struct bytes document, struct s3_credentials *
                                "Expiration");
 }
 
-static size_t on_response(char *data, size_t one, size_t size, void *arg)
+static size_t on_response(char *data, size_t, size_t size, void *arg)
 {
     struct metadata *m = arg;
-    (void)one;
     if (size > RESPONSE_BYTES_MAX - m->size) {
         return 0;
     }

@@ -206,11 +206,10 @@ static const char *marker_path(const struct target *t, const struct marker *m,
     return path_of(t, name, out);
 }
 
-static struct status marker_take(void *data, const char *name, uint64_t bytes)
+static struct status marker_take(void *data, const char *name, uint64_t)
 {
     struct markers *l = data;
     uint64_t fields[MARKER_FIELDS];
-    (void)bytes;
     if (strlen(name) != 2 * sizeof fields ||
         !hex_parse(name, (uint8_t *)fields, sizeof fields, NULL)) {
         return status_ok();

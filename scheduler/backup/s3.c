@@ -137,9 +137,8 @@ void s3_close(struct s3 *s)
 
 /* ---- One request ---- */
 
-static size_t on_answer(char *data, size_t one, size_t size, void *arg)
+static size_t on_answer(char *data, size_t, size_t size, void *arg)
 {
-    (void)one;
     struct s3 *s = arg;
     if (size > S3_ANSWER_BYTES_MAX - s->answer.size ||
         !status_is_ok(buffer_append(&s->answer, data, size))) {
@@ -173,12 +172,8 @@ static int on_seek(void *arg, curl_off_t offset, int origin)
     return CURL_SEEKFUNC_OK;
 }
 
-static int on_progress(void *arg, curl_off_t a, curl_off_t b, curl_off_t c, curl_off_t d)
+static int on_progress(void *arg, curl_off_t, curl_off_t, curl_off_t, curl_off_t)
 {
-    (void)a;
-    (void)b;
-    (void)c;
-    (void)d;
     const struct s3 *s = arg;
     return atomic_load(s->canceled) ? 1 : 0;
 }
@@ -473,12 +468,11 @@ struct status s3_put(struct s3 *s, const char *name, int fd, uint64_t bytes, str
 
 /* ---- Multipart uploads ---- */
 
-static size_t on_header(char *line, size_t one, size_t size, void *arg)
+static size_t on_header(char *line, size_t, size_t size, void *arg)
 {
     static const char key[] = "etag:";
     struct s3_upload *u = arg;
     size_t used = 0;
-    (void)one;
     if (size >= sizeof key && strncasecmp(line, key, sizeof key - 1) == 0) {
         for (size_t i = sizeof key - 1; i < size && used + 1 < sizeof u->etag; i++) {
             if (line[i] > ' ' && line[i] != '<' && line[i] != '&') {
@@ -744,11 +738,10 @@ static struct status versions_list(struct s3 *s, const char *key_prefix, struct 
                                       "the listing of versions has over %d pages", PAGES_MAX);
 }
 
-static size_t on_delete_header(char *line, size_t one, size_t size, void *arg)
+static size_t on_delete_header(char *line, size_t, size_t size, void *arg)
 {
     static const char marker[] = "x-amz-delete-marker: true";
     bool *versioned = arg;
-    (void)one;
     *versioned =
         *versioned || (size >= sizeof marker && strncasecmp(line, marker, sizeof marker - 1) == 0);
     return size;

@@ -181,12 +181,10 @@ struct status payload_store_each(struct payload_store *s,
 
 /* ---- Clearing ---- */
 
-static void clear_file(struct walk *w, const char *name, const struct file_id *id,
-                       const struct stat *st)
+static void clear_file(struct walk *w, const char *name, const struct file_id *,
+                       const struct stat *)
 {
     char path[NAME_BYTES];
-    (void)id;
-    (void)st;
     path_of(w, name, path);
     w->status = payload_remove(w->store, path, w->msg);
     w->stopped = !status_is_ok(w->status);
@@ -232,12 +230,11 @@ static struct status files_rename(struct payload_store *s, const char *from, con
 }
 
 static void rename_plain(struct walk *w, const char *name, const struct file_id *id,
-                         const struct stat *st)
+                         const struct stat *)
 {
     struct payload_store *s = w->store;
     struct digest digest;
     char from[NAME_BYTES], to[NAME_BYTES];
-    (void)st;
     if (id->keyed) {
         return;
     }
@@ -293,18 +290,14 @@ static void count_key(struct walk *w, int at, const char *name, size_t stem)
     }
 }
 
-static void count_file(struct walk *w, const char *name, const struct file_id *id,
-                       const struct stat *st)
+static void count_file(struct walk *w, const char *, const struct file_id *, const struct stat *st)
 {
-    (void)name;
-    (void)id;
     w->store->stats.count++;
     w->store->stats.bytes += (uint64_t)st->st_size;
 }
 
-static bool remove_temporary(void *arg, int at, const char *name)
+static bool remove_temporary(void *, int at, const char *name)
 {
-    (void)arg;
     if (strncmp(name, TEMPORARY_PREFIX, sizeof TEMPORARY_PREFIX - 1) == 0) {
         (void)unlinkat(at, name, 0);
     }

@@ -436,10 +436,9 @@ static void reconcile_changed(struct payloads *p, const struct digest *digest)
     }
 }
 
-static bool look_at(void *data, const struct digest *digest, uint64_t bytes, int64_t written_s)
+static bool look_at(void *data, const struct digest *digest, uint64_t, int64_t written_s)
 {
     struct payload_reconcile *r = data;
-    (void)bytes;
     const struct digest *named = digests_find(&r->named, digest);
     if (named != NULL) {
         r->found[named - r->named.items] = true;

@@ -80,9 +80,8 @@ static uint32_t room_rank(float cost)
 
 /* Four grades for each doubling, from 1/64 of a device on. Costs rise as the room shrinks; times
  * the worth that is left they do not, so that grades of different ages can be compared. */
-static int room_grade(const struct trial *t, const struct shape *s, float cost)
+static int room_grade(const struct trial *t, const struct shape *, float cost)
 {
-    (void)s;
     const float devices = cost * fabsf((float)t->packer->room.worth);
     return (int)(float_bits(devices) >> 21) - (int)(float_bits(1.0F / 64) >> 21);
 }
@@ -115,9 +114,8 @@ static int fgd_grade(const struct trial *t, const struct shape *s, float cost)
     return at_stake < half ? at_stake : half;
 }
 
-static void best_fit_begin(struct trial *t)
+static void best_fit_begin(struct trial *)
 {
-    (void)t;
 }
 
 /* A share goes to the fullest device. */
@@ -147,10 +145,8 @@ static uint32_t best_fit_rank(float cost)
 }
 
 /* The upper half of the grades is four times as coarse. */
-static int best_fit_grade(const struct trial *t, const struct shape *s, float cost)
+static int best_fit_grade(const struct trial *, const struct shape *, float cost)
 {
-    (void)t;
-    (void)s;
     const int steps = (int)best_fit_rank(cost), half = GPU_LISTS_GRADES / 2;
     return steps < half ? steps : half + (steps - half) / 4;
 }

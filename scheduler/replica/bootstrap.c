@@ -51,17 +51,14 @@ struct status replica_configuration(const struct replica_member *members, size_t
     return status_ok();
 }
 
-static int fsm_none(struct raft_fsm *fsm, const struct raft_buffer *buf, void **result)
+static int fsm_none(struct raft_fsm *, const struct raft_buffer *, void **result)
 {
-    (void)fsm;
-    (void)buf;
     *result = NULL;
     return 0;
 }
 
-static void write_closed(struct raft *raft)
+static void write_closed(struct raft *)
 {
-    (void)raft;
 }
 
 /* Runs libraft's bootstrap in a folder, on a loop of its own. */

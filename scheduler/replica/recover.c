@@ -60,9 +60,8 @@ static struct status visit_open(struct visit *v, const char *folder, uint64_t id
     return s;
 }
 
-static void visit_closed(struct raft_io *io)
+static void visit_closed(struct raft_io *)
 {
-    (void)io;
 }
 
 static void visit_close(struct visit *v)

@@ -39,29 +39,19 @@ struct uv_host {
     bool leaving;         /* the handles are being closed */
 };
 
-static int dummy_init(struct raft_uv_transport *t, raft_id id, const char *address)
+static int dummy_init(struct raft_uv_transport *, raft_id, const char *)
 {
-    (void)t;
-    (void)id;
-    (void)address;
     return 0;
 }
 
-static int dummy_listen(struct raft_uv_transport *t, raft_uv_accept_cb cb)
+static int dummy_listen(struct raft_uv_transport *, raft_uv_accept_cb)
 {
-    (void)t;
-    (void)cb;
     return 0;
 }
 
-static int dummy_connect(struct raft_uv_transport *t, struct raft_uv_connect *req, raft_id id,
-                         const char *address, raft_uv_connect_cb cb)
+static int dummy_connect(struct raft_uv_transport *, struct raft_uv_connect *, raft_id,
+                         const char *, raft_uv_connect_cb)
 {
-    (void)t;
-    (void)req;
-    (void)id;
-    (void)address;
-    (void)cb;
     return RAFT_NOCONNECTION;
 }
 

@@ -40,9 +40,8 @@ static void removal_end(struct removal *r, struct status status, const char *mes
     mem_free(r);
 }
 
-static void on_forgotten(void *data, struct status status, const char *message, uint64_t index)
+static void on_forgotten(void *data, struct status status, const char *message, uint64_t)
 {
-    (void)index;
     removal_end(data, status, message);
 }
 

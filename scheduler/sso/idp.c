@@ -42,13 +42,8 @@ static size_t on_answer(char *data, size_t size, size_t count, void *arg)
                : 0;
 }
 
-static int on_progress(void *arg, curl_off_t down_total, curl_off_t down, curl_off_t up_total,
-                       curl_off_t up)
+static int on_progress(void *arg, curl_off_t, curl_off_t, curl_off_t, curl_off_t)
 {
-    (void)down_total;
-    (void)down;
-    (void)up_total;
-    (void)up;
     const struct idp *p = arg;
     return atomic_load(p->cancelled);
 }

@@ -565,7 +565,7 @@ static bool use_is_stale(const struct catalog *c, const struct access_use_key *k
     return n != NULL ? time_ms < n->time_ms : !access_has_namespace(&c->access, key->scope.text);
 }
 
-static struct status apply_used(struct catalog *c, const struct command *cmd, struct errmsg *msg)
+static struct status apply_used(struct catalog *c, const struct command *cmd, struct errmsg *)
 {
     for (size_t i = 0; i < cmd->command_access_used.uses_count; i++) {
         const struct state_use *use = &cmd->command_access_used.uses[i];
@@ -607,7 +607,6 @@ static struct status apply_used(struct catalog *c, const struct command *cmd, st
             u->seen_ms = use->time_ms;
         }
     }
-    (void)msg;
     return status_ok();
 }
 

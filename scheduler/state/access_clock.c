@@ -69,10 +69,9 @@ void access_clock_withdraw(struct catalog *c)
     lead_forget(c);
 }
 
-struct status access_clock_apply(struct catalog *c, const struct command *cmd, struct errmsg *msg)
+struct status access_clock_apply(struct catalog *c, const struct command *cmd, struct errmsg *)
 {
     const struct command_clock *m = &cmd->command_clock;
-    (void)msg;
     if (m->confirmed && access_now_ms(c) > c->time_ms) {
         c->time_ms = access_now_ms(c);
         lead_forget(c);

@@ -522,9 +522,8 @@ static struct status apply_release(struct catalog *c, const struct command *cmd,
     return jobs_release_output(&c->jobs, &cmd->command_release, msg);
 }
 
-static struct status apply_expire(struct catalog *c, const struct command *cmd, struct errmsg *msg)
+static struct status apply_expire(struct catalog *c, const struct command *cmd, struct errmsg *)
 {
-    (void)msg;
     return jobs_expire(&c->jobs, c->time_ms, &cmd->command_expire);
 }
 
@@ -548,10 +547,8 @@ static struct status apply_image_delete(struct catalog *c, const struct command 
     return images_delete(c, &cmd->command_image_delete, msg);
 }
 
-static struct status apply_image_gc(struct catalog *c, const struct command *cmd,
-                                    struct errmsg *msg)
+static struct status apply_image_gc(struct catalog *c, const struct command *cmd, struct errmsg *)
 {
-    (void)msg;
     return images_collect(c, &cmd->command_image_gc);
 }
 
@@ -570,16 +567,14 @@ static struct status apply_webhook(struct catalog *c, const struct command *cmd,
 }
 
 static struct status apply_alerts_posted(struct catalog *c, const struct command *cmd,
-                                         struct errmsg *msg)
+                                         struct errmsg *)
 {
-    (void)msg;
     webhook_table_record(&c->webhooks, &cmd->command_alerts_posted);
     return status_ok();
 }
 
-static struct status apply_usage(struct catalog *c, const struct command *cmd, struct errmsg *msg)
+static struct status apply_usage(struct catalog *c, const struct command *cmd, struct errmsg *)
 {
-    (void)msg;
     usage_ledger_apply(&c->usage, &cmd->command_usage, c->time_ms);
     return status_ok();
 }

@@ -82,9 +82,8 @@ static void root_mark(const struct catalog *c, struct catalog_image *root)
     }
 }
 
-static bool chosen_mark(const struct catalog *c, struct catalog_image *chosen, const void *data)
+static bool chosen_mark(const struct catalog *c, struct catalog_image *chosen, const void *)
 {
-    (void)data;
     root_mark(c, chosen);
     return false;
 }
@@ -235,9 +234,8 @@ void image_uses_end(struct catalog *c, const struct function_spec *spec)
     }
 }
 
-struct status image_uses_apply(struct catalog *c, const struct command *cmd, struct errmsg *msg)
+struct status image_uses_apply(struct catalog *c, const struct command *cmd, struct errmsg *)
 {
-    (void)msg;
     for (size_t k = 0; k < cmd->command_image_use.images_count; k++) {
         struct catalog_image *i = images_find(&c->images, cmd->command_image_use.images[k].text);
         if (i != NULL && !image_is_saved(&i->spec)) {

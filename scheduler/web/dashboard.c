@@ -61,10 +61,8 @@ static struct status preview_tell(const struct web_route *route, uint16_t port, 
                : status_fail(msg, STATUS_IO, "the address cannot be printed");
 }
 
-static struct status on_listening(void *data, uint16_t port, uint16_t local_port,
-                                  struct errmsg *msg)
+static struct status on_listening(void *data, uint16_t port, uint16_t, struct errmsg *msg)
 {
-    (void)local_port;
     struct dashboard *d = data;
     if (d->options->preview != NULL) {
         return preview_tell(d->options->preview, port, msg);

@@ -142,11 +142,9 @@ static void hellos_send(struct member *m)
 
 /* ---- A member ---- */
 
-static void on_send(void *data, uint64_t to, const char *address, bool bulk, struct bytes message)
+static void on_send(void *data, uint64_t to, const char *, bool, struct bytes message)
 {
     struct member *m = data;
-    (void)address;
-    (void)bulk;
     if (m->heard[to - 1] && below(m->run, 50) != 0 &&
         (!is_guarded(m) || log_origin_sends(&m->origin, &m->peers[to - 1], message))) {
         post(m, &m->run->members[to - 1], message);
@@ -160,10 +158,9 @@ static void state_check(const struct member *m)
     }
 }
 
-static void on_apply(void *data, uint64_t index, uint64_t term, struct bytes command)
+static void on_apply(void *data, uint64_t index, uint64_t, struct bytes command)
 {
     struct member *m = data;
-    (void)term;
     if (command.data[0] == FIRST) {
         m->state.count++;
         m->state.chain = m->state.chain * 31 + index * 257 + command.data[1];
@@ -174,11 +171,9 @@ static void on_apply(void *data, uint64_t index, uint64_t term, struct bytes com
     state_check(m);
 }
 
-static void on_proposed(void *data, uint64_t ticket, struct status s, uint64_t index)
+static void on_proposed(void *data, uint64_t, struct status s, uint64_t)
 {
     struct member *m = data;
-    (void)ticket;
-    (void)index;
     m->run->result.commands += status_is_ok(s);
 }
 
@@ -200,15 +195,13 @@ static void *on_pin(void *data)
     return mem_must(mem_dup(&m->state, sizeof m->state));
 }
 
-static struct status on_encode(void *data, const void *pin, struct parts *out)
+static struct status on_encode(void *, const void *pin, struct parts *out)
 {
-    (void)data;
     return buffer_append(mem_must(parts_next(out)), pin, sizeof(struct machine_state));
 }
 
-static void on_unpin(void *data, void *pin)
+static void on_unpin(void *, void *pin)
 {
-    (void)data;
     mem_free(pin);
 }
 
@@ -515,10 +508,9 @@ static struct member *lose_majority(struct run *r)
     return &r->members[(first + r->count - 1) % r->count];
 }
 
-static void on_added(void *data, struct status s, const char *message)
+static void on_added(void *data, struct status s, const char *)
 {
     struct run *r = data;
-    (void)message;
     r->adding = false;
     r->added = status_is_ok(s);
 }

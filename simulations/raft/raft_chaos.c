@@ -93,12 +93,10 @@ void chaos_tell_closed(struct chaos *c, uint64_t from, uint64_t to)
                                  .to = (uint32_t)to});
 }
 
-static void on_send(void *data, uint64_t to, const char *address, bool bulk, struct bytes message)
+static void on_send(void *data, uint64_t to, const char *, bool, struct bytes message)
 {
     struct node *n = data;
     struct chaos *c = n->chaos;
-    (void)bulk;
-    (void)address;
     CHECK(to < CHAOS_IDS);
     chaos_sent(&c->checks, n->id, to, message);
     if (c->cut[n->id][to] || chaos_chance(c, c->drop_percent)) {
@@ -127,10 +125,9 @@ static void packet_deliver(struct chaos *c)
 
 /* ---- State machine ---- */
 
-static void on_apply(void *data, uint64_t index, uint64_t term, struct bytes command)
+static void on_apply(void *data, uint64_t index, uint64_t, struct bytes command)
 {
     struct node *n = data;
-    (void)term;
     chaos_applied(&n->chaos->checks, n->id, &n->state, index, command);
 }
 
@@ -159,15 +156,13 @@ static void *on_pin(void *data)
     return mem_must(mem_dup(&n->state, sizeof n->state));
 }
 
-static struct status on_encode(void *data, const void *pin, struct parts *out)
+static struct status on_encode(void *, const void *pin, struct parts *out)
 {
-    (void)data;
     return buffer_append(mem_must(parts_next(out)), pin, sizeof(struct chaos_state));
 }
 
-static void on_unpin(void *data, void *pin)
+static void on_unpin(void *, void *pin)
 {
-    (void)data;
     mem_free(pin);
 }
 

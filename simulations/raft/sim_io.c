@@ -158,9 +158,8 @@ static void op_unlink(struct sim_host *h, struct op *op)
     }
 }
 
-static int io_init(struct raft_io *io, raft_id id, const char *address)
+static int io_init(struct raft_io *io, raft_id id, const char *)
 {
-    (void)address;
     CHECK(id == host_of(io)->member->id);
     return 0;
 }
@@ -180,10 +179,9 @@ static int io_load(struct raft_io *io, raft_term *term, raft_id *voted_for,
     return 0;
 }
 
-static int io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick, raft_io_recv_cb recv)
+static int io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick, raft_io_recv_cb)
 {
     struct sim_host *h = host_of(io);
-    (void)recv;
     h->tick = tick;
     h->tick_us = (uint64_t)msecs * 1000;
     h->next_tick_us = h->world->now_us + h->tick_us;
@@ -204,10 +202,8 @@ static int io_bootstrap(struct raft_io *io, const struct raft_configuration *con
     return 0;
 }
 
-static int io_recover(struct raft_io *io, const struct raft_configuration *conf)
+static int io_recover(struct raft_io *, const struct raft_configuration *)
 {
-    (void)io;
-    (void)conf;
     return RAFT_INVALID;
 }
 

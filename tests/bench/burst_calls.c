@@ -19,14 +19,13 @@ struct burst {
     uint64_t begun_us;
 };
 
-static void on_end(void *data, uint32_t slot, enum load_end how, const struct message *answer)
+static void on_end(void *data, uint32_t, enum load_end how, const struct message *answer)
 {
     struct burst *b = data;
     const char *text = how == LOAD_LATE ? "late" : "the connection was lost";
     enum status_code code = STATUS_UNKNOWN;
     const char *origin = "-";
     uint32_t retry_ms;
-    (void)slot;
     if (how == LOAD_ANSWERED) {
         code = load_answer_code(answer, &text, &retry_ms);
         if (answer->type == MESSAGE_CALL_REPLY && answer->call_reply.phases_count > 0) {

@@ -1,9 +1,8 @@
 /* A guest with a name of its own, so that those which stay can be counted. */
 #include <unistd.h>
 
-int main(int argc, char **argv)
+int main(int argc, char **)
 {
-    (void)argv;
     int result = write(3, "x", 1) == 1 ? 0 : 1;
     if (argc > 1) {
         (void)pause();

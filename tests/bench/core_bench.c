@@ -176,9 +176,8 @@ static void meter_init(void)
 
 /* ---- The core's environment ---- */
 
-static uint64_t env_random(void *data)
+static uint64_t env_random(void *)
 {
-    (void)data;
     bench.random = bench.random * UINT64_C(6364136223846793005) + 1;
     return bench.random ^ (bench.random >> 32);
 }
@@ -223,9 +222,8 @@ static void order_take(size_t node, const struct message *m)
     }
 }
 
-static void env_send(void *data, uint64_t peer, const struct message *m)
+static void env_send(void *, uint64_t peer, const struct message *m)
 {
-    (void)data;
     if (bench.full.on) {
         order_take(peer - AGENTS, m);
         return;
@@ -245,9 +243,8 @@ static void env_send(void *data, uint64_t peer, const struct message *m)
     memcpy(i->function, m->start.spec->name, strlen(m->start.spec->name) + 1);
 }
 
-static struct status env_propose(void *data, uint64_t ticket, const struct command *c)
+static struct status env_propose(void *, uint64_t ticket, const struct command *c)
 {
-    (void)data;
     CHECK(bench.logged < LOG_MAX);
     struct log_entry *e = &bench.log[bench.logged++];
     e->ticket = ticket;

@@ -14,11 +14,8 @@ enum { PERSON = 1, TOKEN = 2, ROUNDS = 7 };
 
 static const struct core_time now = {1000000, 1700000000000};
 
-static void env_send(void *data, uint64_t peer, const struct message *m)
+static void env_send(void *, uint64_t, const struct message *)
 {
-    (void)data;
-    (void)peer;
-    (void)m;
 }
 
 static void apply(struct core *c, struct command cmd)

@@ -22,9 +22,8 @@ static uint64_t now_us(void)
     return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
 }
 
-static gearman_return_t echo(gearman_job_st *job, void *context)
+static gearman_return_t echo(gearman_job_st *job, void *)
 {
-    (void)context;
     return gearman_job_send_data(job, gearman_job_workload(job), gearman_job_workload_size(job));
 }
 

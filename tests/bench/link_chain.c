@@ -73,21 +73,17 @@ static void on_message(void *data, struct link *l, struct bytes payload)
     }
 }
 
-static void on_close(void *data, struct link *l, struct status why, const char *reason)
+static void on_close(void *data, struct link *, struct status, const char *)
 {
     struct node *n = data;
-    (void)l;
-    (void)why;
-    (void)reason;
     uv_stop(&n->loop);
 }
 
-static void on_echo(uv_poll_t *handle, int status, int events)
+static void on_echo(uv_poll_t *handle, int status, int)
 {
     struct node *n = handle->data;
     uint8_t packet[2 * CHAIN_MESSAGE_BYTES];
     ssize_t size;
-    (void)events;
     chain_must(status == 0, "poll");
     while ((size = recv(CHAIN_ECHO_FD, packet, sizeof packet, MSG_DONTWAIT)) > 0) {
         forward(n->near, bytes_of(packet, (size_t)size));
@@ -118,9 +114,8 @@ static uint16_t node_listen(struct node *n)
     return port;
 }
 
-static void on_hub_closed(void *data)
+static void on_hub_closed(void *)
 {
-    (void)data;
 }
 
 static void node_run(struct node *n)

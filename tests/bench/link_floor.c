@@ -67,9 +67,8 @@ struct write {
     char data[];
 };
 
-static void on_written(uv_write_t *request, int status)
+static void on_written(uv_write_t *request, int)
 {
-    (void)status;
     free(request);
 }
 
@@ -182,10 +181,9 @@ static void conn_pump(struct conn *c)
     conn_flush(c->node->far);
 }
 
-static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
+static void on_alloc(uv_handle_t *handle, size_t, uv_buf_t *buf)
 {
     struct conn *c = handle->data;
-    (void)suggested;
     *buf = uv_buf_init((char *)c->node->read_bytes, sizeof c->node->read_bytes);
 }
 
@@ -242,12 +240,11 @@ static void on_connected(uv_connect_t *request, int status)
     conn_start(request->data, false);
 }
 
-static void on_echo(uv_poll_t *handle, int status, int events)
+static void on_echo(uv_poll_t *handle, int status, int)
 {
     struct node *n = handle->data;
     uint8_t packet[2 * CHAIN_MESSAGE_BYTES];
     ssize_t size;
-    (void)events;
     chain_must(status == 0, "poll");
     while ((size = recv(CHAIN_ECHO_FD, packet, sizeof packet, MSG_DONTWAIT)) > 0) {
         conn_send(n->near, packet, (size_t)size);
@@ -286,9 +283,8 @@ static uint16_t node_listen(struct node *n)
     return ntohs(at.sin_port);
 }
 
-static void close_any(uv_handle_t *handle, void *arg)
+static void close_any(uv_handle_t *handle, void *)
 {
-    (void)arg;
     if (!uv_is_closing(handle)) {
         uv_close(handle, NULL);
     }

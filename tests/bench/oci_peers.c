@@ -118,11 +118,8 @@ char *const *oci_peers_args(struct oci_peers *p, int peer, unsigned serial)
     return p->args[peer];
 }
 
-static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *ftw)
+static int remove_entry(const char *path, const struct stat *, int, struct FTW *)
 {
-    (void)st;
-    (void)type;
-    (void)ftw;
     return remove(path);
 }
 

@@ -160,16 +160,13 @@ static void redis_bulk(struct line_link *l, char *out, size_t size)
     line_data(l, out, size);
 }
 
-static void *redis_open(int to_port, int number, bool worker)
+static void *redis_open(int to_port, int, bool)
 {
-    (void)number;
-    (void)worker;
     return line_open(to_port);
 }
 
-static void redis_submit(void *link, int number, const char *job, size_t size)
+static void redis_submit(void *link, int, const char *job, size_t size)
 {
-    (void)number;
     const char *args[] = {"LPUSH", "jobs", job};
     const size_t sizes[] = {5, 4, size};
     redis_send(link, 3, args, sizes);
@@ -263,21 +260,18 @@ static void *beanstalk_open(int to_port, int number, bool worker)
     return l;
 }
 
-static void beanstalk_submit(void *link, int number, const char *job, size_t size)
+static void beanstalk_submit(void *link, int, const char *job, size_t size)
 {
-    (void)number;
     beanstalk_put(link, job, size);
 }
 
-static void beanstalk_result(void *link, int number, char *out, size_t size)
+static void beanstalk_result(void *link, int, char *out, size_t size)
 {
-    (void)number;
     beanstalk_delete(link, beanstalk_reserve(link, out, size));
 }
 
-static void beanstalk_work(void *link, int worker, size_t size)
+static void beanstalk_work(void *link, int, size_t size)
 {
-    (void)worker;
     char job[JOB_BYTES_MAX], command[64];
     uint64_t id = beanstalk_reserve(link, job, size);
     (void)snprintf(command, sizeof command, "use r%.6s\r\n", job);

@@ -103,22 +103,19 @@ static uint64_t consume(struct rabbit *r, char *out, size_t size)
     return tag;
 }
 
-static void rabbit_submit(void *link, int number, const char *job, size_t size)
+static void rabbit_submit(void *link, int, const char *job, size_t size)
 {
-    (void)number;
     publish(link, "jobs", job, size);
 }
 
-static void rabbit_result(void *link, int number, char *out, size_t size)
+static void rabbit_result(void *link, int, char *out, size_t size)
 {
-    (void)number;
     struct rabbit *r = link;
     (void)amqp_basic_ack(r->in, CHANNEL, consume(r, out, size), 0);
 }
 
-static void rabbit_work(void *link, int worker, size_t size)
+static void rabbit_work(void *link, int, size_t size)
 {
-    (void)worker;
     struct rabbit *r = link;
     char job[JOB_BYTES_MAX], name[32];
     uint64_t tag = consume(r, job, size);

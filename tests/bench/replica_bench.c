@@ -74,11 +74,9 @@ struct bench {
     uint64_t turn_us_max;
 };
 
-static void on_send(void *data, uint64_t to, const char *address, bool bulk, struct bytes message)
+static void on_send(void *data, uint64_t to, const char *, bool, struct bytes message)
 {
     struct node *n = data;
-    (void)address;
-    (void)bulk;
     struct packet *p = mem_must(mem_alloc(sizeof *p + message.size));
     p->next = NULL;
     p->from = n->id;
@@ -89,19 +87,14 @@ static void on_send(void *data, uint64_t to, const char *address, bool bulk, str
     n->bench->tail = &p->next;
 }
 
-static void on_apply(void *data, uint64_t index, uint64_t term, struct bytes command)
+static void on_apply(void *, uint64_t, uint64_t, struct bytes)
 {
-    (void)data;
-    (void)index;
-    (void)term;
-    (void)command;
 }
 
-static void on_proposed(void *data, uint64_t ticket, struct status s, uint64_t index)
+static void on_proposed(void *data, uint64_t ticket, struct status s, uint64_t)
 {
     struct node *n = data;
     struct bench *b = n->bench;
-    (void)index;
     if (!status_is_ok(s)) {
         b->failed++;
         return;
@@ -127,9 +120,8 @@ static void *on_snapshot_pin(void *data)
 }
 
 /* Copies as an encoder would, one part after the other. */
-static struct status on_snapshot_encode(void *data, const void *pin, struct parts *out)
+static struct status on_snapshot_encode(void *, const void *pin, struct parts *out)
 {
-    (void)data;
     const struct bench *b = ((const struct node *)pin)->bench;
     enum { PIECE = 512 };
     for (size_t at = 0; b->state != NULL && at < STATE_BYTES; at += PIECE) {
@@ -143,25 +135,21 @@ static struct status on_snapshot_encode(void *data, const void *pin, struct part
     return part == NULL ? status_of(STATUS_NOMEM) : buffer_put_u64(part, 1);
 }
 
-static void on_snapshot_unpin(void *data, void *pin)
+static void on_snapshot_unpin(void *data, void *)
 {
     struct node *n = data;
-    (void)pin;
     uint64_t us = (uv_hrtime() - n->bench->pinned_ns) / 1000;
     n->snapshots++;
     n->bench->pin_us_max = us > n->bench->pin_us_max ? us : n->bench->pin_us_max;
 }
 
-static struct status on_restore(void *data, struct bytes state)
+static struct status on_restore(void *, struct bytes)
 {
-    (void)data;
-    (void)state;
     return status_ok();
 }
 
-static void on_fatal(void *data, const char *why)
+static void on_fatal(void *, const char *why)
 {
-    (void)data;
     fprintf(stderr, "replica_bench: %s\n", why);
     exit(1);
 }
@@ -420,11 +408,8 @@ static void begin(struct bench *b, const char *folder, const char *name, uint32_
     CHECK(leader_of(b) != NULL);
 }
 
-static int remove_one(const char *path, const struct stat *st, int type, struct FTW *ftw)
+static int remove_one(const char *path, const struct stat *, int, struct FTW *)
 {
-    (void)st;
-    (void)type;
-    (void)ftw;
     return remove(path);
 }
 

@@ -37,17 +37,13 @@ struct tool {
 
 static volatile sig_atomic_t terminated;
 
-static void on_signal(int number)
+static void on_signal(int)
 {
-    (void)number;
     terminated = 1;
 }
 
-static bool goes_on(void *data, uint64_t now_us, bool isolated)
+static bool goes_on(void *, uint64_t, bool)
 {
-    (void)data;
-    (void)now_us;
-    (void)isolated;
     return terminated == 0;
 }
 

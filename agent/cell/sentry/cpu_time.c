@@ -94,12 +94,11 @@ static bool clock_read(const struct guest *g, pid_t process, bool thread, uint64
     return got > 0 && *ns != 0;
 }
 
-struct answer call_clock_gettime(struct sentry *s, const struct call *c)
+struct answer call_clock_gettime(struct sentry *, const struct call *c)
 {
     struct origin_times before;
     uint64_t ns = 0;
     bool thread = (clockid_t)c->a[0] == CLOCK_THREAD_CPUTIME_ID;
-    (void)s;
     if (!origin_times(&c->guest, thread, &before) ||
         !clock_read(&c->guest, before.process, thread, &ns)) {
         return answer_go_on();

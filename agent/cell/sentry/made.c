@@ -356,9 +356,8 @@ int made_mask(const struct made *cell, uint32_t buffer_bytes, uint64_t out[stati
 
 /* ---- System calls ---- */
 
-struct answer call_sysinfo(struct sentry *s, const struct call *c)
+struct answer call_sysinfo(struct sentry *, const struct call *c)
 {
-    (void)s;
     const struct memory m = memory_of(c->guest.made);
     const struct sysinfo info = {
         .uptime = uptime_of(c->guest.made).tv_sec,
@@ -371,9 +370,8 @@ struct answer call_sysinfo(struct sentry *s, const struct call *c)
     return answer(guest_write(&c->guest, c->a[0], &info, sizeof info));
 }
 
-struct answer call_sched_getaffinity(struct sentry *s, const struct call *c)
+struct answer call_sched_getaffinity(struct sentry *, const struct call *c)
 {
-    (void)s;
     uint64_t set[MADE_MASK_WORDS];
     const int size = made_mask(c->guest.made, (uint32_t)c->a[1], set);
     const int process = (int)c->a[0];

@@ -299,9 +299,8 @@ static struct status device_verify(struct steps *s, struct errmsg *msg)
 }
 
 /* Like the front end of a model server, which asks about the GPUs and computes nothing. */
-static struct status nvml_begin(struct steps *s, struct errmsg *msg)
+static struct status nvml_begin(struct steps *, struct errmsg *msg)
 {
-    (void)s;
     void *library = dlopen("libnvidia-ml.so.1", RTLD_NOW);
     void *found = library != NULL ? dlsym(library, "nvmlInit_v2") : NULL;
     if (found == NULL) {

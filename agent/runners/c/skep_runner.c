@@ -142,9 +142,8 @@ static void loop_serve(struct loop *l)
     }
 }
 
-static void on_sigterm(int signal)
+static void on_sigterm(int)
 {
-    (void)signal;
     channel_interrupt(RUNNER_FD);
 }
 
@@ -156,9 +155,8 @@ enum { SIGTERM_FLAGS = 0 };
 enum { SIGTERM_FLAGS = SA_RESTART };
 #endif
 
-static void on_sigpipe(int signal)
+static void on_sigpipe(int)
 {
-    (void)signal;
 }
 
 /* Process 1 of a pid namespace gets no signal that it has no handler for. With `calls`, the runner

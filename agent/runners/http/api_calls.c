@@ -335,9 +335,8 @@ static struct status exchange_open(struct api_exchange *x, struct errmsg *msg)
                                                                            : status_ok();
 }
 
-static void on_gone_early(struct http_request *r)
+static void on_gone_early(struct http_request *)
 {
-    (void)r;
 }
 
 static void on_gone(struct http_request *r)

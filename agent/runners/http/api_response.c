@@ -219,10 +219,9 @@ void api_response_batch(struct http_request *r, const struct api_request *q, jso
     json_respond(r, 200, body);
 }
 
-const char *api_response_refusal_format(void *data, const struct http_refusal *refusal,
+const char *api_response_refusal_format(void *, const struct http_refusal *refusal,
                                         struct buffer *body)
 {
-    (void)data;
     const struct runner_answer a = {.code = refusal->cause == HTTP_CAUSE_MEMORY ? STATUS_UNAVAILABLE
                                                                                 : STATUS_INVALID,
                                     .data = bytes_of(refusal->text, strlen(refusal->text))};

@@ -69,10 +69,8 @@ struct bytes processor_call_instruction(void)
 }
 
 /* System calls preserve all registers that ptrace(2) does not put back. */
-struct status processor_refuse(pid_t tid, struct errmsg *msg)
+struct status processor_refuse(pid_t, struct errmsg *)
 {
-    (void)tid;
-    (void)msg;
     return status_ok();
 }
 

@@ -116,9 +116,8 @@ void processor_set_thread_pointer(const struct snapshot_thread *t)
     __asm__ volatile("msr tpidr_el0, %0" : : "r"(t->thread_pointer));
 }
 
-uint64_t processor_frame_bytes(const struct restore *r)
+uint64_t processor_frame_bytes(const struct restore *)
 {
-    (void)r;
     return sizeof(struct frame) + FRAME_ALIGN;
 }
 

@@ -61,9 +61,8 @@ void processor_prepare(const struct restore *r)
 }
 
 /* The state holds nothing that the program could not read before. */
-void processor_finish(const struct restore *r)
+void processor_finish(const struct restore *)
 {
-    (void)r;
 }
 
 long processor_clone(const struct restore *r, uint32_t thread, uint64_t flags, uint64_t stack)

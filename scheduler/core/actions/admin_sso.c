@@ -56,9 +56,8 @@ struct status make_sso_set(const struct action *a, struct command *out)
     return status_ok();
 }
 
-struct status make_sso_unset(const struct action *a, struct command *out)
+struct status make_sso_unset(const struct action *, struct command *out)
 {
-    (void)a;
     out->type = COMMAND_SSO_SET;
     out->command_sso_set = (struct command_sso_set){.off = true};
     return status_ok();

@@ -73,9 +73,8 @@ static void on_deleted(void *data, struct status s, const char *message, uint64_
 }
 
 /* A secret that cannot be deleted stays, and the answer does not count it. */
-static void on_secret_deleted(void *data, struct status s, const char *message, uint64_t index)
+static void on_secret_deleted(void *data, struct status s, const char *, uint64_t index)
 {
-    (void)message;
     struct deletion *d = data;
     d->index = index > d->index ? index : d->index;
     d->secrets_deleted += status_is_ok(s);

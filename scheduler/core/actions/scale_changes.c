@@ -112,11 +112,9 @@ void scale_changes_trim(struct core *c, struct core_time now, struct function_st
 
 /* ---- Ends ---- */
 
-static void on_ended(void *data, struct status s, const char *message, uint64_t index)
+static void on_ended(void *data, struct status s, const char *, uint64_t)
 {
     (void)s; /* An override that is still there is found by the next scan. */
-    (void)message;
-    (void)index;
     struct core *c = data;
     c->scale_ends_pending--;
 }

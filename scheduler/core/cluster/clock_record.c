@@ -4,11 +4,9 @@
 #include "scheduler/core/base/decisions.h"
 #include "scheduler/core/model/submit.h"
 
-static void recorded(void *data, struct status s, const char *message, uint64_t index)
+static void recorded(void *data, struct status s, const char *, uint64_t)
 {
     struct core *c = data;
-    (void)message;
-    (void)index;
     c->clock.proposing = false;
     c->clock.recorded = c->clock.recorded || status_is_ok(s);
 }

@@ -197,11 +197,9 @@ static void secrets_check(struct core *c, struct core_time now, struct deletions
 }
 
 /* After a failure, the next periodic pass tries again. */
-static void on_deleted(void *data, struct status s, const char *message, uint64_t index)
+static void on_deleted(void *data, struct status s, const char *, uint64_t)
 {
     struct deploy_leases *t = data;
-    (void)message;
-    (void)index;
     t->pending--;
     t->pass_us = status_is_ok(s) ? 0 : t->pass_us;
 }

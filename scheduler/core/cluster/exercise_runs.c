@@ -28,11 +28,9 @@ void exercise_runs_close(struct core *c)
 
 /* ---- Ends that the leader commits ---- */
 
-static void on_proposed(void *data, struct status s, const char *message, uint64_t index)
+static void on_proposed(void *data, struct status s, const char *, uint64_t)
 {
     (void)s; /* The next look proposes again what is still due. */
-    (void)message;
-    (void)index;
     struct core *c = data;
     c->runs->pending--;
 }

@@ -7,12 +7,8 @@
 #include <stdio.h>
 
 /* The next look repeats a deletion that has failed. */
-static void on_deleted(void *data, struct status s, const char *message, uint64_t index)
+static void on_deleted(void *, struct status, const char *, uint64_t)
 {
-    (void)data;
-    (void)s;
-    (void)message;
-    (void)index;
 }
 
 struct expired {

@@ -9,12 +9,8 @@ enum { PROPOSALS_MAX = 32 }; /* in one period */
 enum { ABANDONED_MS = STEP_WAIT_MS + 60 * 1000 };
 
 /* The command is refused if a hold has come first. The next period tries again. */
-static void on_deleted(void *data, struct status s, const char *message, uint64_t index)
+static void on_deleted(void *, struct status, const char *, uint64_t)
 {
-    (void)data;
-    (void)s;
-    (void)message;
-    (void)index;
 }
 
 static bool is_idle(struct core *c, struct core_time now, const struct catalog_function *f)

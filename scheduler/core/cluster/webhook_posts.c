@@ -145,12 +145,9 @@ struct status webhook_posts_test(const struct core *c, enum webhook_kind kind,
     return status_ok();
 }
 
-static void on_recorded(void *data, struct status s, const char *message, uint64_t index)
+static void on_recorded(void *data, struct status, const char *, uint64_t)
 {
     (void)data; /* Without the record, a later leader repeats a "began" or omits an "ended". */
-    (void)s;
-    (void)message;
-    (void)index;
 }
 
 static void notices_record(struct core *c, struct core_time now, const struct webhook_post *post)
@@ -264,9 +261,8 @@ static void state_put(const struct core *c, struct table *t, enum webhook_kind k
 /* With a fingerprint as its name, the query also tells whether that URL and CA are stored. Showing
  * the fingerprints instead would let readers guess a weak URL offline. */
 struct status ask_webhooks(const struct core *c, const struct query *q, struct table *t,
-                           struct errmsg *msg)
+                           struct errmsg *)
 {
-    (void)msg;
     for (enum webhook_kind kind = 0; kind < WEBHOOK_KINDS; kind++) {
         const struct webhook *w = &c->catalog.webhooks.of[kind];
         char fingerprint[DIGEST_STRING_BYTES] = "";

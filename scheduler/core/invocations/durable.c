@@ -602,11 +602,8 @@ void durable_role_lost(struct core *c, struct core_time now)
     outcomes_role_lost(c);
 }
 
-static void expire_done(void *data, struct status s, const char *message, uint64_t index)
+static void expire_done(void *data, struct status, const char *, uint64_t)
 {
-    (void)s;
-    (void)message;
-    (void)index;
     struct core *c = data;
     c->expiring = false;
 }

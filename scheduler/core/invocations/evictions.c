@@ -38,11 +38,9 @@ static void eviction_free(struct core *c, struct eviction *e)
     mem_free(e);
 }
 
-static void release_done(void *data, struct status s, const char *message, uint64_t index)
+static void release_done(void *data, struct status s, const char *, uint64_t)
 {
     (void)s; /* An output that is still evictable is found by the next eviction. */
-    (void)message;
-    (void)index;
     struct core *c = data;
     c->evictions_pending--;
 }

@@ -111,11 +111,8 @@ void nested_cancels_begin(struct core *c)
 }
 
 /* A cancel that was not committed is proposed again with the next batch. */
-static void cancel_done(void *data, struct status s, const char *message, uint64_t index)
+static void cancel_done(void *data, struct status, const char *, uint64_t)
 {
-    (void)s;
-    (void)message;
-    (void)index;
     struct core *c = data;
     c->nested->cancels_pending--;
 }

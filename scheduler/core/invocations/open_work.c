@@ -104,10 +104,8 @@ static void end_record(struct core *c, const struct job *j)
 }
 
 /* The next check repeats a cancel that was not committed. */
-static void cancel_done(void *data, struct status s, const char *message, uint64_t index)
+static void cancel_done(void *data, struct status s, const char *, uint64_t)
 {
-    (void)message;
-    (void)index;
     struct canceling *k = data;
     struct core *c = k->core;
     const struct job *j = status_is_ok(s) ? jobs_find(&c->catalog.jobs, k->hold) : NULL;

@@ -27,10 +27,8 @@
 /* LOOK_MS: so long ago a time may have come without anybody having looked. */
 enum { MISSED_MAX = 20000, PENDING_MAX = 256, LOOK_MS = 2000, KEY_BYTES = NAME_BYTES_MAX + 24 };
 
-static void fired(void *data, struct status s, const char *message, uint64_t index)
+static void fired(void *data, struct status s, const char *, uint64_t)
 {
-    (void)message;
-    (void)index;
     struct core *c = data;
     c->stats.schedules_fired += status_is_ok(s);
     c->schedules_pending--;
@@ -158,11 +156,8 @@ static uint64_t last_ended_ms(const struct core *c, const struct catalog_functio
     return content.ended_ms;
 }
 
-static void on_canceled(void *data, struct status s, const char *message, uint64_t index)
+static void on_canceled(void *data, struct status, const char *, uint64_t)
 {
-    (void)s;
-    (void)message;
-    (void)index;
     struct core *c = data;
     c->schedules_pending--;
 }

@@ -107,10 +107,9 @@ static struct in_use_by user_find(const struct core *c, struct core_time now, sp
     return found;
 }
 
-static bool names_secret(const struct catalog *c, const struct function_spec *spec,
+static bool names_secret(const struct catalog *, const struct function_spec *spec,
                          const void *secret)
 {
-    (void)c;
     for (size_t k = 0; k < spec->secrets_count; k++) {
         if (secret_is_used_by(secret, spec->name, &spec->secrets[k])) {
             return true;
@@ -140,9 +139,8 @@ bool spec_mounts_cache(const struct function_spec *spec, const char *name)
     return false;
 }
 
-static bool names_cache(const struct catalog *c, const struct function_spec *spec, const void *name)
+static bool names_cache(const struct catalog *, const struct function_spec *spec, const void *name)
 {
-    (void)c;
     return spec_mounts_cache(spec, name);
 }
 

@@ -237,11 +237,9 @@ struct cordoning {
     char node[NAME_BYTES_MAX + 1];
 };
 
-static void on_cordoned(void *data, struct status s, const char *message, uint64_t index)
+static void on_cordoned(void *data, struct status s, const char *, uint64_t)
 {
     struct cordoning *k = data;
-    (void)message;
-    (void)index;
     struct node *n = node_find(k->core, k->node);
     if (n != NULL) {
         n->isolation.cordoning = false;

@@ -198,12 +198,8 @@ void nodes_begin(struct core *c, struct core_time now)
     nodes_lead(c);
 }
 
-static void ignore_outcome(void *data, struct status s, const char *message, uint64_t index)
+static void ignore_outcome(void *, struct status, const char *, uint64_t)
 {
-    (void)data;
-    (void)s;
-    (void)message;
-    (void)index;
 }
 
 static void admit(struct core *c, struct core_time now, struct node *n)

@@ -22,10 +22,8 @@ bool pool_may_propose(const struct pool_look *k)
     return k->proposed < LOOK_PROPOSALS_MAX && k->core->changes_pending < PENDING_MAX;
 }
 
-static void on_done(void *data, struct status s, const char *message, uint64_t index)
+static void on_done(void *data, struct status s, const char *, uint64_t)
 {
-    (void)message;
-    (void)index;
     struct move_sent *sent = data;
     struct core *c = sent->core;
     struct pool_watch *w = pool_watch_find(c, sent->pool);

@@ -113,11 +113,9 @@ struct status ask_instances(const struct core *c, const struct query *q, struct 
     return status_ok();
 }
 
-struct status ask_tokens(const struct core *c, const struct query *q, struct table *t,
-                         struct errmsg *msg)
+struct status ask_tokens(const struct core *c, const struct query *, struct table *t,
+                         struct errmsg *)
 {
-    (void)q;
-    (void)msg;
     for (struct catalog_token *k = c->catalog.tokens; k != NULL; k = k->hh.next) {
         row_begin(t);
         put(t, "token", VALUE_TEXT, k->id);
@@ -147,11 +145,9 @@ struct status ask_tokens(const struct core *c, const struct query *q, struct tab
     return status_ok();
 }
 
-struct status ask_revoked(const struct core *c, const struct query *q, struct table *t,
-                          struct errmsg *msg)
+struct status ask_revoked(const struct core *c, const struct query *, struct table *t,
+                          struct errmsg *)
 {
-    (void)q;
-    (void)msg;
     for (struct catalog_revoked *r = c->catalog.revoked; r != NULL; r = r->hh.next) {
         row_begin(t);
         put(t, "revoked", VALUE_TEXT, r->what);

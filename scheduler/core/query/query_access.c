@@ -57,9 +57,8 @@ static bool binding_shows(const struct core *c, const struct table *t,
 }
 
 struct status ask_bindings(const struct core *c, const struct query *q, struct table *t,
-                           struct errmsg *msg)
+                           struct errmsg *)
 {
-    (void)msg;
     for (const struct access_binding *b = c->catalog.access.bindings; b != NULL; b = b->hh.next) {
         if ((q->name[0] == '\0' || binding_applies(c, b, q->name)) && binding_shows(c, t, b)) {
             binding_row(t, b);
@@ -124,11 +123,9 @@ static void user_row(const struct core *c, struct table *t, const char *name,
     put_number(t, "seen_ms", k != NULL ? k->used_ms : u != NULL ? u->seen_ms : 0);
 }
 
-struct status ask_whoami(const struct core *c, const struct query *q, struct table *t,
-                         struct errmsg *msg)
+struct status ask_whoami(const struct core *c, const struct query *, struct table *t,
+                         struct errmsg *)
 {
-    (void)q;
-    (void)msg;
     bool token = c->gate.asker != NULL && c->gate.asker->by_token;
     user_row(c, t, asker_name(c),
              token ? access_token_shown(&c->catalog.access, &c->gate.asker->token, 0) : NULL);
@@ -191,11 +188,9 @@ static void holder_user_row(const struct core *c, struct table *t, const char *n
     put(t, "invited_by", VALUE_TEXT, u == NULL ? "" : u->invited_by);
 }
 
-struct status ask_users(const struct core *c, const struct query *q, struct table *t,
-                        struct errmsg *msg)
+struct status ask_users(const struct core *c, const struct query *, struct table *t,
+                        struct errmsg *)
 {
-    (void)q;
-    (void)msg;
     struct arena a = {};
     struct serials *serials = serials_by_user(c, t, &a);
     for (const struct access_user *u = c->catalog.access.users; u != NULL; u = u->hh.next) {
@@ -214,11 +209,9 @@ struct status ask_users(const struct core *c, const struct query *q, struct tabl
     return status_ok();
 }
 
-struct status ask_certificates(const struct core *c, const struct query *q, struct table *t,
-                               struct errmsg *msg)
+struct status ask_certificates(const struct core *c, const struct query *, struct table *t,
+                               struct errmsg *)
 {
-    (void)q;
-    (void)msg;
     for (const struct user_certificate *k = c->catalog.access.certificates; k != NULL;
          k = k->hh.next) {
         if (is_current(c, t, k)) {
@@ -262,11 +255,9 @@ static const char *token_kind_name(enum token_kind kind)
     return names[kind];
 }
 
-struct status ask_api_tokens(const struct core *c, const struct query *q, struct table *t,
-                             struct errmsg *msg)
+struct status ask_api_tokens(const struct core *c, const struct query *, struct table *t,
+                             struct errmsg *)
 {
-    (void)q;
-    (void)msg;
     for (const struct access_token *k = c->catalog.access.tokens; k != NULL; k = k->hh.next) {
         if (gate_may(c, MAY(ACCESS_READ), &k->scope)) {
             row_begin(t);
@@ -295,11 +286,9 @@ static void role_row(struct table *t, const struct access_role *r, bool built_in
     put_rights(t, "may", r->rights);
 }
 
-struct status ask_roles(const struct core *c, const struct query *q, struct table *t,
-                        struct errmsg *msg)
+struct status ask_roles(const struct core *c, const struct query *, struct table *t,
+                        struct errmsg *)
 {
-    (void)q;
-    (void)msg;
     for (size_t i = 0; access_role_built_in(i) != NULL; i++) {
         const struct access_role *r = access_role_built_in(i);
         if (access_role_find(&c->catalog.access, r->name) == r) {
@@ -673,11 +662,9 @@ static void unchecked_row(void *data, const struct access_unchecked *found)
     put_number(t, "binding", b != NULL ? b->id : 0);
 }
 
-struct status ask_access_unchecked(const struct core *c, const struct query *q, struct table *t,
-                                   struct errmsg *msg)
+struct status ask_access_unchecked(const struct core *c, const struct query *, struct table *t,
+                                   struct errmsg *)
 {
-    (void)q;
-    (void)msg;
     access_unchecked_each(&c->catalog.access, core_rights_ms(c, t->now), unchecked_row, t);
     return status_ok();
 }

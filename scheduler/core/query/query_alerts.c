@@ -45,11 +45,9 @@ static void alert_row(const struct core *c, struct table *t, enum alert_kind kin
     put_number(t, "taken_ms", a->taken_ms);
 }
 
-struct status alerts_list(const struct core *c, const struct query *q, struct table *t,
-                          struct errmsg *msg)
+struct status alerts_list(const struct core *c, const struct query *, struct table *t,
+                          struct errmsg *)
 {
-    (void)q;
-    (void)msg;
     const struct alerts *s = &c->alerts;
     for (enum alert_kind kind = 0; kind < ALERT_KINDS; kind++) {
         for (const struct alert *a = s->of_kind[kind]; a != NULL; a = a->hh.next) {

@@ -180,9 +180,8 @@ static void application_row(const struct core *c, struct table *t, struct member
 /* ---- Queries ---- */
 
 struct status ask_applications(const struct core *c, const struct query *q, struct table *t,
-                               struct errmsg *msg)
+                               struct errmsg *)
 {
-    (void)msg;
     for (struct members rest = members_list(c, q, NULL, t); rest.count > 0;) {
         application_row(c, t, first_application_take(&rest));
     }

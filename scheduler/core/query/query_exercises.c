@@ -87,9 +87,8 @@ static void put_exercise(const struct core *c, const struct state_exercise *e, s
 }
 
 struct status ask_exercises(const struct core *c, const struct query *q, struct table *t,
-                            struct errmsg *msg)
+                            struct errmsg *)
 {
-    (void)msg;
     const bool all = gate_may(c, MAY(CLUSTER_READ) | MAY(EXERCISE_RUN), &access_cluster);
     for (const struct catalog_exercise *x = c->catalog.exercises; x != NULL; x = x->next) {
         const struct state_exercise *e = &x->record;

@@ -174,9 +174,8 @@ void put_calls_fail(const struct core *c, struct table *t, const struct function
 
 /* All, or the one of that name if it is there. */
 struct status ask_functions(const struct core *c, const struct query *q, struct table *t,
-                            struct errmsg *msg)
+                            struct errmsg *)
 {
-    (void)msg;
     if (q->name[0] != '\0') {
         const struct catalog_function *f = catalog_function_find(&c->catalog, q->name);
         if (f != NULL) {

@@ -141,11 +141,9 @@ static void image_row(const struct core *c, struct table *t, const struct image_
     }
 }
 
-struct status ask_images(const struct core *c, const struct query *q, struct table *t,
-                         struct errmsg *msg)
+struct status ask_images(const struct core *c, const struct query *, struct table *t,
+                         struct errmsg *)
 {
-    (void)q;
-    (void)msg;
     struct image_users *all = users_list(c, t->now);
     image_uses_mark(&c->catalog, NULL);
     for (size_t k = 0; k < HASH_COUNT(c->catalog.images.images); k++) {

@@ -225,9 +225,8 @@ void put_rate(struct table *t, uint64_t rate_nano)
 }
 
 struct status ask_tenants(const struct core *c, const struct query *q, struct table *t,
-                          struct errmsg *msg)
+                          struct errmsg *)
 {
-    (void)msg;
     for (struct job_tenant *n = c->catalog.jobs.tenants; n != NULL; n = n->hh.next) {
         if ((q->name[0] != '\0' && strcmp(q->name, n->name) != 0) ||
             strcmp(n->name, JOB_MARKER_NAME) == 0) {

@@ -94,11 +94,9 @@ static void node_row(const struct core *c, struct table *t, const struct catalog
     }
 }
 
-struct status ask_nodes(const struct core *c, const struct query *q, struct table *t,
-                        struct errmsg *msg)
+struct status ask_nodes(const struct core *c, const struct query *, struct table *t,
+                        struct errmsg *)
 {
-    (void)q;
-    (void)msg;
     for (struct catalog_node *k = c->catalog.nodes; k != NULL; k = k->hh.next) {
         node_row(c, t, k);
         put_gpus(t, node_find(c, k->name));
@@ -455,13 +453,11 @@ const char *nodes_usual_python(const struct core *c)
 }
 
 /* A deploy installs packages for these versions. */
-struct status ask_pythons(const struct core *c, const struct query *q, struct table *t,
-                          struct errmsg *msg)
+struct status ask_pythons(const struct core *c, const struct query *, struct table *t,
+                          struct errmsg *)
 {
     const char *versions[VERSIONS_MAX];
     const size_t count = pythons_list(c, versions);
-    (void)q;
-    (void)msg;
     for (size_t i = 0; i < count; i++) {
         row_begin(t);
         put(t, "python", VALUE_TEXT, versions[i]);

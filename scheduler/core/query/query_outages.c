@@ -68,9 +68,8 @@ static void put_hosts(const struct core *c, struct table *t, const struct functi
 }
 
 struct status ask_outages(const struct core *c, const struct query *q, struct table *t,
-                          struct errmsg *msg)
+                          struct errmsg *)
 {
-    (void)msg;
     for (const struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
         const struct outages *o = &f->outages;
         if (f->current == NULL || o->successes + o->open.to_us == 0 || !gate_sees(c, f->name)) {
@@ -116,9 +115,8 @@ static bool is_stranded(const struct core *c, const struct function_state *f, co
 }
 
 struct status ask_stranded(const struct core *c, const struct query *q, struct table *t,
-                           struct errmsg *msg)
+                           struct errmsg *)
 {
-    (void)msg;
     for (const struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
         if (f->current != NULL && f->instances != NULL && has_traffic(f, t->now) &&
             gate_sees(c, f->name) && is_stranded(c, f, q->node == NULL ? "" : q->node)) {

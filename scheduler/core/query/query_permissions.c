@@ -61,11 +61,9 @@ static void function_rows(const struct core *c, struct table *t, const struct pe
     }
 }
 
-struct status ask_permissions(const struct core *c, const struct query *q, struct table *t,
-                              struct errmsg *msg)
+struct status ask_permissions(const struct core *c, const struct query *, struct table *t,
+                              struct errmsg *)
 {
-    (void)q;
-    (void)msg;
     const uint32_t everywhere = rights_at(c, &access_cluster);
     scope_row(t, &access_cluster, everywhere);
     scope_row_if_other(c, t, &(struct access_scope){.text = NAMESPACE_DEFAULT}, everywhere);

@@ -61,11 +61,9 @@ static void pool_row(const struct core *c, struct table *t, const struct catalog
     put(t, "problem", VALUE_TEXT, problem);
 }
 
-struct status ask_pools(const struct core *c, const struct query *q, struct table *t,
-                        struct errmsg *msg)
+struct status ask_pools(const struct core *c, const struct query *, struct table *t,
+                        struct errmsg *)
 {
-    (void)q;
-    (void)msg;
     for (const struct catalog_pool *p = c->catalog.pools; p != NULL; p = p->hh.next) {
         pool_row(c, t, p);
     }

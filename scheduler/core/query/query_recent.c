@@ -109,9 +109,8 @@ static void put_obstacles(const struct core *c, struct table *t, const struct fu
 
 /* Totals of the last 15 minutes: a row for each function that was used or cannot start. */
 struct status ask_recent_functions(const struct core *c, const struct query *q, struct table *t,
-                                   struct errmsg *msg)
+                                   struct errmsg *)
 {
-    (void)msg;
     for (const struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
         bool fails = trial_fails(c, t->now, f);
         bool told = f->current != NULL && (was_used(c, t->now, f) || fails || f->pending_us != 0 ||

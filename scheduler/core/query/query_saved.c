@@ -32,9 +32,8 @@ static void put_stack(const struct core *c, struct table *t, const struct catalo
 }
 
 struct status ask_saved(const struct core *c, const struct query *q, struct table *t,
-                        struct errmsg *msg)
+                        struct errmsg *)
 {
-    (void)msg;
     for (const struct catalog_image *i = c->catalog.images.images; i != NULL; i = i->hh.next) {
         if (i->spec.saved_name[0] == '\0' || !is_managed(c, i) ||
             catalog_image_has_expired(i, durable_wall_ms(c, c->gate.now)) ||

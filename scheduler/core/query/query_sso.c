@@ -41,11 +41,8 @@ static uint64_t bypassing_count(const struct catalog *k, uint64_t now_ms)
     return count;
 }
 
-struct status ask_sso(const struct core *c, const struct query *q, struct table *t,
-                      struct errmsg *msg)
+struct status ask_sso(const struct core *c, const struct query *, struct table *t, struct errmsg *)
 {
-    (void)q;
-    (void)msg;
     const struct sso_options *o = sso_options_find(&c->catalog.access);
     row_begin(t);
     put_bool(t, "enabled", o != NULL);
@@ -73,11 +70,9 @@ struct status ask_sso(const struct core *c, const struct query *q, struct table 
     return status_ok();
 }
 
-struct status ask_sso_groups(const struct core *c, const struct query *q, struct table *t,
-                             struct errmsg *msg)
+struct status ask_sso_groups(const struct core *c, const struct query *, struct table *t,
+                             struct errmsg *)
 {
-    (void)q;
-    (void)msg;
     for (const struct access_binding *b = c->catalog.access.bindings; b != NULL; b = b->hh.next) {
         if (sso_is_group(&c->catalog.access, b->user) &&
             access_binding_live(b, core_wall_ms(c, t->now))) {
@@ -93,11 +88,9 @@ struct status ask_sso_groups(const struct core *c, const struct query *q, struct
     return status_ok();
 }
 
-struct status ask_sso_users(const struct core *c, const struct query *q, struct table *t,
-                            struct errmsg *msg)
+struct status ask_sso_users(const struct core *c, const struct query *, struct table *t,
+                            struct errmsg *)
 {
-    (void)q;
-    (void)msg;
     for (const struct access_user *u = c->catalog.access.users; u != NULL; u = u->hh.next) {
         const struct sso_link *l = u->link;
         if (l == NULL) {

@@ -38,9 +38,8 @@ static const char *cache_user_get(const struct core *c, struct core_time now,
 }
 
 struct status ask_caches(const struct core *c, const struct query *q, struct table *t,
-                         struct errmsg *msg)
+                         struct errmsg *)
 {
-    (void)msg;
     struct cache_user *users = NULL;
     struct arena a = {};
     for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
@@ -83,11 +82,9 @@ static void uses_put(struct table *t, const struct function_spec *spec, const ch
 
 /* The leader knows which functions mount a volume. Only the filesystem knows which volumes
  * exist. */
-struct status ask_shared_volumes(const struct core *c, const struct query *q, struct table *t,
-                                 struct errmsg *msg)
+struct status ask_shared_volumes(const struct core *c, const struct query *, struct table *t,
+                                 struct errmsg *)
 {
-    (void)q;
-    (void)msg;
     for (const struct catalog_function *f = c->catalog.functions; f != NULL; f = f->hh.next) {
         for (const struct catalog_revision *r = gate_sees(c, f->name) ? f->revisions : NULL;
              r != NULL; r = r->next) {

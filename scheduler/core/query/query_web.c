@@ -235,10 +235,9 @@ static void uses_count(const struct catalog *k, struct domain_use *uses)
     }
 }
 
-struct status ask_domains(const struct core *c, const struct query *q, struct table *t,
+struct status ask_domains(const struct core *c, const struct query *, struct table *t,
                           struct errmsg *msg)
 {
-    (void)q;
     struct domain_use *uses = NULL;
     struct domain_use *use =
         arena_zalloc(&t->arena, HASH_COUNT(c->catalog.domains) + 1, sizeof *use);

@@ -232,10 +232,8 @@ struct move_sent {
     uint64_t key;
 };
 
-static void on_moved(void *data, struct status s, const char *message, uint64_t index)
+static void on_moved(void *data, struct status s, const char *, uint64_t)
 {
-    (void)message;
-    (void)index;
     struct move_sent *sent = data;
     struct release_group *g;
     HASH_FIND(hh, sent->core->release_groups, &sent->key, sizeof sent->key, g);

@@ -203,9 +203,8 @@ struct way_back {
     bool served;
 };
 
-static void on_back(void *data, struct status s, const char *message, uint64_t index)
+static void on_back(void *data, struct status s, const char *message, uint64_t)
 {
-    (void)index;
     struct way_back *w = data;
     struct core *c = w->core;
     struct function_state *f = function_state_find(c, w->function);

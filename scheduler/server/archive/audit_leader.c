@@ -192,10 +192,8 @@ static void sign_when_due(struct audit_files *a, struct core_time now)
 
 /* ---- The command ---- */
 
-static void on_committed(void *data, struct status s, const char *message, uint64_t index)
+static void on_committed(void *data, struct status s, const char *, uint64_t)
 {
-    (void)message;
-    (void)index;
     struct audit_files *a = data;
     a->proposing = false;
     a->propose_us = status_is_ok(s) ? 0 : server_now(a->server).mono_us + RETRY_US;
@@ -237,10 +235,8 @@ void audit_leader_tick(struct audit_files *a, struct core_time now)
 
 /* ---- Before the leader stops ---- */
 
-static void on_flushed(void *data, struct status s, const char *message, uint64_t index)
+static void on_flushed(void *data, struct status s, const char *, uint64_t)
 {
-    (void)message;
-    (void)index;
     struct audit_files *a = data;
     a->flushes = status_is_ok(s) ? a->flushes + 1 : FLUSHES_MAX;
     if (a->flushed != NULL) {

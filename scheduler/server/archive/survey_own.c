@@ -204,12 +204,11 @@ static void payload_count(struct survey_own *o, uint64_t written_ms)
     finding_count(&o->findings[SURVEY_PAYLOADS], path, written_ms, o->unix_ms);
 }
 
-static bool payload_look(void *data, const struct digest *digest, uint64_t bytes, int64_t written_s)
+static bool payload_look(void *data, const struct digest *digest, uint64_t, int64_t written_s)
 {
     struct survey_own *o = data;
     uint64_t written_ms = (uint64_t)(written_s + 1) * 1000;
     bool old = written_ms + o->findings[SURVEY_PAYLOADS].limit_ms < o->unix_ms;
-    (void)bytes;
     if (old && o->old_count < SURVEY_OLD_PAYLOADS_MAX) {
         o->old[o->old_count++] = (struct survey_payload){*digest, written_ms};
     } else {

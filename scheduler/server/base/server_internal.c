@@ -10,9 +10,8 @@
 #include <sys/stat.h>
 #include <time.h>
 
-struct core_time server_now(const struct server *s)
+struct core_time server_now(const struct server *)
 {
-    (void)s;
     struct timespec t;
     (void)clock_gettime(CLOCK_REALTIME, &t);
     return (struct core_time){.mono_us = uv_hrtime() / 1000,

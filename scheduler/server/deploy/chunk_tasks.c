@@ -12,9 +12,8 @@ static void on_thread(void *data)
     }
 }
 
-static void on_thread_stopping(void *data)
+static void on_thread_stopping(void *)
 {
-    (void)data;
 }
 
 static void batch_start(struct chunk_tasks *q);

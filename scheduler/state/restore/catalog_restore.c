@@ -284,9 +284,8 @@ static struct status settings_add(struct merge *m, struct errmsg *msg)
 }
 
 /* Settings and invocations name the users of tokens, also of tokens that do not come back. */
-static struct status token_users_add(struct merge *m, struct errmsg *msg)
+static struct status token_users_add(struct merge *m, struct errmsg *)
 {
-    (void)msg;
     const struct state *s = m->with_access ? &m->own : &m->backup;
     for (size_t i = 0; i < s->token_users_count; i++) {
         access_token_user_reserve(&m->next, s->token_users[i].key, s->token_users[i].value);
@@ -320,9 +319,8 @@ static struct status nodes_add(struct merge *m, struct errmsg *msg)
 
 /* A machine is JOINED only once this cluster has its node. A machine that has a certificate needs
  * its record, because the removal of the record revokes the certificate. */
-static struct status machines_add(struct merge *m, struct errmsg *msg)
+static struct status machines_add(struct merge *m, struct errmsg *)
 {
-    (void)msg;
     for (size_t i = m->own.pools_count; i < m->out.pools_count; i++) {
         struct catalog_pool *p = catalog_pool_find(&m->next, m->out.pools[i].spec->name);
         const struct catalog_machine *saved;
@@ -412,9 +410,8 @@ static struct status backups_protect(struct merge *m, struct errmsg *msg)
 }
 
 /* Ties this cluster's audit log to the exports of the backup's cluster. */
-static struct status audit_origin_add(struct merge *m, struct errmsg *msg)
+static struct status audit_origin_add(struct merge *m, struct errmsg *)
 {
-    (void)msg;
     char head[DIGEST_STRING_BYTES], detail[DIGEST_STRING_BYTES + 64];
     digest_format(&m->saved.audit.head, head);
     (void)snprintf(detail, sizeof detail, "access=%s record=%" PRIu64 " head=%s",

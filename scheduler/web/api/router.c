@@ -401,9 +401,8 @@ static void on_head(void *data, struct http_request *r)
     token_doubt(x);
 }
 
-static void on_request(void *data, struct http_request *r)
+static void on_request(void *, struct http_request *r)
 {
-    (void)data;
     struct exchange *x = r->data;
     x->whole = true;
     if (x->route->body == ROUTE_NOTHING && r->body.size > 0) {
@@ -414,18 +413,15 @@ static void on_request(void *data, struct http_request *r)
     }
 }
 
-static void on_gone(void *data, struct http_request *r)
+static void on_gone(void *, struct http_request *r)
 {
-    (void)data;
     if (r->data != NULL) {
         exchange_free(r->data);
     }
 }
 
-static const char *refusal_format(void *data, const struct http_refusal *refusal,
-                                  struct buffer *body)
+static const char *refusal_format(void *, const struct http_refusal *refusal, struct buffer *body)
 {
-    (void)data;
     struct json_out o = {};
     enum status_code code = refusal->status == 503   ? STATUS_UNAVAILABLE
                             : refusal->status == 501 ? STATUS_UNSUPPORTED

@@ -144,10 +144,8 @@ static void counts_clear(struct request_records *r)
 }
 
 /* A report that fails is lost, like the counts of a leader that has gone. */
-static void on_reported(struct upstream_request *request, const struct message *answer)
+static void on_reported(struct upstream_request *, const struct message *)
 {
-    (void)request;
-    (void)answer;
 }
 
 void request_records_send(struct request_records *r, struct upstream *u)

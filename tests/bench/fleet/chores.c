@@ -88,9 +88,8 @@ static void list_do(struct chore **list, uint64_t now_us)
 }
 
 /* All that is needed is that the loop turns. */
-static void on_wake(uv_timer_t *timer)
+static void on_wake(uv_timer_t *)
 {
-    (void)timer;
 }
 
 void chores_do(uint64_t now_us)

@@ -244,43 +244,32 @@ static bool env_send(void *data, uint64_t peer, const struct message *m)
     return l->state == LINE_OPEN;
 }
 
-static struct status env_start(void *data, const struct start *s, struct errmsg *msg)
+static struct status env_start(void *data, const struct start *s, struct errmsg *)
 {
-    (void)msg;
     const struct node *n = data;
     chores_start(n->core, s);
     return status_ok();
 }
 
-static struct status env_invoke(void *data, const struct invoke *i, struct errmsg *msg)
+static struct status env_invoke(void *data, const struct invoke *i, struct errmsg *)
 {
-    (void)msg;
     const struct node *n = data;
     chores_invoke(n->core, i, now_us());
     return status_ok();
 }
 
-static void env_stop(void *data, struct id128 instance, bool kill)
+static void env_stop(void *data, struct id128 instance, bool)
 {
-    (void)kill;
     const struct node *n = data;
     chores_stop(n->core, instance);
 }
 
-static void env_cancel(void *data, struct id128 instance, struct id128 invocation, uint32_t attempt)
+static void env_cancel(void *, struct id128, struct id128, uint32_t)
 {
-    (void)data;
-    (void)instance;
-    (void)invocation;
-    (void)attempt;
 }
 
-static void env_lead(void *data, uint64_t peer, uint64_t term, const struct lead *l)
+static void env_lead(void *, uint64_t, uint64_t, const struct lead *)
 {
-    (void)data;
-    (void)peer;
-    (void)term;
-    (void)l;
 }
 
 /* ---- Receiving ---- */
@@ -358,10 +347,8 @@ static void line_bytes(struct line *l, struct bytes wire)
     }
 }
 
-static void on_room(uv_handle_t *handle, size_t suggested, uv_buf_t *out)
+static void on_room(uv_handle_t *, size_t, uv_buf_t *out)
 {
-    (void)handle;
-    (void)suggested;
     *out = uv_buf_init((char *)fleet.wire, sizeof fleet.wire);
 }
 
@@ -559,9 +546,8 @@ static struct census census_take(void)
     return c;
 }
 
-static void on_input(uv_poll_t *poll, int rv, int events)
+static void on_input(uv_poll_t *poll, int rv, int)
 {
-    (void)events;
     char byte;
     if (rv != 0 || read(STDIN_FILENO, &byte, 1) != 1) {
         fleet.all_in = true;
@@ -606,9 +592,8 @@ static int64_t clock_us(clockid_t clock)
 }
 
 /* A bucket of processor time, which fills with real time. */
-static void on_duty(uv_timer_t *timer)
+static void on_duty(uv_timer_t *)
 {
-    (void)timer;
     int64_t used_us = clock_us(fleet.throttled_clock), real_us = clock_us(CLOCK_MONOTONIC);
     fleet.left_us += (real_us - fleet.looked_us) * fleet.share / 100 - (used_us - fleet.used_us);
     fleet.left_us = fleet.left_us > DUTY_US_MAX ? DUTY_US_MAX : fleet.left_us;

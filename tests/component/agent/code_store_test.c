@@ -145,10 +145,9 @@ static int teardown(void **state)
     return 0;
 }
 
-static void on_done(void *data, struct status s, const char *message)
+static void on_done(void *data, struct status s, const char *)
 {
     struct getting *g = data;
-    (void)message;
     g->said = s;
     g->done = true;
 }

@@ -273,9 +273,8 @@ static void take(struct fake *f, struct link *l, const struct message *m)
     }
 }
 
-static void on_open(void *data, struct link *l)
+static void on_open(void *, struct link *l)
 {
-    (void)data;
     send_to(l, &(struct message){.type = MESSAGE_HELLO,
                                  .hello = {.version_min = version_own.min,
                                            .version_max = version_own.max,
@@ -291,11 +290,9 @@ static void on_message(void *data, struct link *l, struct bytes payload)
     arena_close(&a);
 }
 
-static void on_close(void *data, struct link *l, struct status why, const char *reason)
+static void on_close(void *data, struct link *l, struct status, const char *)
 {
     struct fake *f = data;
-    (void)why;
-    (void)reason;
     if (f->link == l) {
         f->link = NULL;
         f->registered = false;
@@ -377,9 +374,8 @@ static void hub_open(struct fake *f)
 }
 
 /* Conditions outside the loop are looked at now and then. */
-static void on_wake(uv_timer_t *timer)
+static void on_wake(uv_timer_t *)
 {
-    (void)timer;
 }
 
 int fake_setup(void **state)

@@ -67,10 +67,9 @@ static void expect_sandbox(struct world *w, const char *sandbox)
     assert_string_equal(gvisor_why(w->gvisor), "");
 }
 
-static void another_runsc_is_probed_again(void **state)
+static void another_runsc_is_probed_again(void **)
 {
     static struct world w;
-    (void)state;
     if (geteuid() != 0) {
         skip();
     }
@@ -84,11 +83,10 @@ static void another_runsc_is_probed_again(void **state)
     world_close(&w);
 }
 
-static void a_failed_probe_is_repeated(void **state)
+static void a_failed_probe_is_repeated(void **)
 {
     static struct world w;
     char path[PATH_BYTES];
-    (void)state;
     if (geteuid() != 0) {
         skip();
     }

@@ -73,9 +73,8 @@ static void on_frozen(void *data)
     t->orphan_was_traced = is_traced(t->orphan);
 }
 
-static void a_process_that_loses_its_parent_is_frozen_too(void **state)
+static void a_process_that_loses_its_parent_is_frozen_too(void **)
 {
-    (void)state;
     struct tree *t =
         mmap(NULL, sizeof *t, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     assert_true(t != MAP_FAILED);

@@ -48,9 +48,8 @@ static struct cell_message next(struct cell_client *client)
     }
 }
 
-static void the_runner_channel_carries_packets(void **state)
+static void the_runner_channel_carries_packets(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "echo", NULL);
     h.spec.stop_ms = 50;
@@ -61,9 +60,8 @@ static void the_runner_channel_carries_packets(void **state)
     harness_close(&h);
 }
 
-static void a_cell_outlives_its_agent_and_is_adopted(void **state)
+static void a_cell_outlives_its_agent_and_is_adopted(void **)
 {
-    (void)state;
     struct harness h;
     struct errmsg msg = {""};
     struct cell_client second;
@@ -104,9 +102,8 @@ static void a_cell_outlives_its_agent_and_is_adopted(void **state)
     harness_close(&h);
 }
 
-static void a_new_agent_replaces_the_old_one(void **state)
+static void a_new_agent_replaces_the_old_one(void **)
 {
-    (void)state;
     struct harness h;
     struct errmsg msg = {""};
     struct cell_client second;
@@ -123,9 +120,8 @@ static void a_new_agent_replaces_the_old_one(void **state)
     harness_close(&h);
 }
 
-static void an_agent_that_talks_nonsense_is_dropped_and_the_cell_goes_on(void **state)
+static void an_agent_that_talks_nonsense_is_dropped_and_the_cell_goes_on(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "echo", NULL);
     h.spec.stop_ms = 50;
@@ -137,9 +133,8 @@ static void an_agent_that_talks_nonsense_is_dropped_and_the_cell_goes_on(void **
     harness_close(&h);
 }
 
-static void the_channel_ends_when_the_runner_ends(void **state)
+static void the_channel_ends_when_the_runner_ends(void **)
 {
-    (void)state;
     struct harness h;
     char byte = 0;
     harness_open(&h, "exit", "3");
@@ -149,9 +144,8 @@ static void the_channel_ends_when_the_runner_ends(void **state)
     harness_close(&h);
 }
 
-static void connecting_after_the_end_is_unavailable(void **state)
+static void connecting_after_the_end_is_unavailable(void **)
 {
-    (void)state;
     struct harness h;
     struct errmsg msg = {""};
     struct cell_client client;
@@ -161,9 +155,8 @@ static void connecting_after_the_end_is_unavailable(void **state)
     harness_close(&h);
 }
 
-static void a_folder_serves_one_cell(void **state)
+static void a_folder_serves_one_cell(void **)
 {
-    (void)state;
     struct harness h;
     struct errmsg msg = {""};
     struct cell_process other;
@@ -196,9 +189,8 @@ static void run_failing(struct harness *h, const char *message)
     assert_int_equal(h->exit_code, 1);
 }
 
-static void a_missing_mount_source_means_nothing_runs(void **state)
+static void a_missing_mount_source_means_nothing_runs(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "hello", NULL);
     struct cell_mount mounts[2] = {h.mount};
@@ -213,9 +205,8 @@ static void a_missing_mount_source_means_nothing_runs(void **state)
     harness_close(&h);
 }
 
-static void a_missing_program_means_nothing_runs(void **state)
+static void a_missing_program_means_nothing_runs(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "hello", NULL);
     free(h.args[0]);
@@ -224,9 +215,8 @@ static void a_missing_program_means_nothing_runs(void **state)
     harness_close(&h);
 }
 
-static void a_missing_workdir_means_nothing_runs(void **state)
+static void a_missing_workdir_means_nothing_runs(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "hello", NULL);
     (void)snprintf(h.spec.workdir, sizeof h.spec.workdir, "/nowhere");
@@ -234,9 +224,8 @@ static void a_missing_workdir_means_nothing_runs(void **state)
     harness_close(&h);
 }
 
-static void a_missing_root_means_nothing_runs(void **state)
+static void a_missing_root_means_nothing_runs(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "hello", NULL);
     (void)snprintf(h.spec.root, sizeof h.spec.root, "%s/missing", h.folder);
@@ -244,9 +233,8 @@ static void a_missing_root_means_nothing_runs(void **state)
     harness_close(&h);
 }
 
-static void a_mount_into_a_read_only_folder_means_nothing_runs(void **state)
+static void a_mount_into_a_read_only_folder_means_nothing_runs(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "hello", NULL);
     struct cell_mount mounts[2] = {h.mount};
@@ -258,9 +246,8 @@ static void a_mount_into_a_read_only_folder_means_nothing_runs(void **state)
     harness_close(&h);
 }
 
-static void a_wrong_spec_is_reported_with_its_key(void **state)
+static void a_wrong_spec_is_reported_with_its_key(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "hello", NULL);
     h.spec.pids_max = 0;
@@ -268,9 +255,8 @@ static void a_wrong_spec_is_reported_with_its_key(void **state)
     harness_close(&h);
 }
 
-static void a_cgroup_in_use_means_nothing_runs(void **state)
+static void a_cgroup_in_use_means_nothing_runs(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     static struct harness first;
     static struct harness second;
@@ -286,9 +272,8 @@ static void a_cgroup_in_use_means_nothing_runs(void **state)
     harness_close(&second);
 }
 
-static void an_image_root_is_read_only_and_gets_its_mounts(void **state)
+static void an_image_root_is_read_only_and_gets_its_mounts(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "hello", NULL);
     char path[HARNESS_PATH_BYTES + 64];
@@ -308,9 +293,8 @@ static void an_image_root_is_read_only_and_gets_its_mounts(void **state)
     harness_close(&h);
 }
 
-static void a_cell_runs_without_control_groups(void **state)
+static void a_cell_runs_without_control_groups(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "hello", NULL);
     h.spec.cgroup[0] = '\0';
@@ -327,9 +311,8 @@ static int memory_with(const char *text)
     return fd;
 }
 
-static void a_restored_cell_has_state_and_memory(void **state)
+static void a_restored_cell_has_state_and_memory(void **)
 {
-    (void)state;
     const struct cell_restore restore = {.state_fd = memory_with("state"),
                                          .memory_fd = memory_with("memory")};
     struct harness h;
@@ -343,9 +326,8 @@ static void a_restored_cell_has_state_and_memory(void **state)
     (void)close(restore.memory_fd);
 }
 
-static void a_restored_cell_without_a_snapshot_means_nothing_runs(void **state)
+static void a_restored_cell_without_a_snapshot_means_nothing_runs(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "hello", NULL);
     h.spec.restore = 1;
@@ -353,9 +335,8 @@ static void a_restored_cell_without_a_snapshot_means_nothing_runs(void **state)
     harness_close(&h);
 }
 
-static void every_cell_can_have_its_own_outside_user(void **state)
+static void every_cell_can_have_its_own_outside_user(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     struct harness h;
     harness_open(&h, "echo", NULL);
@@ -374,9 +355,8 @@ static void every_cell_can_have_its_own_outside_user(void **state)
 
 /* The kernel refuses a new /proc while a mount hides part of each old one, as in many containers.
  * This test runs last, because the process stays in its own mount namespace. */
-static void a_refused_proc_means_nothing_runs(void **state)
+static void a_refused_proc_means_nothing_runs(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     assert_int_equal(unshare(CLONE_NEWNS), 0);
     assert_int_equal(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL), 0);

@@ -77,9 +77,8 @@ static void both_await(const struct harness *h, pid_t out[2])
     }
 }
 
-static void a_blank_cell_ends_with_its_agent(void **state)
+static void a_blank_cell_ends_with_its_agent(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     struct harness h;
     pid_t both[2];
@@ -92,9 +91,8 @@ static void a_blank_cell_ends_with_its_agent(void **state)
     harness_close(&h);
 }
 
-static void a_blank_cell_ends_with_either_of_its_processes(void **state)
+static void a_blank_cell_ends_with_either_of_its_processes(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     for (size_t i = 0; i < 2; i++) {
         struct harness h;
@@ -109,9 +107,8 @@ static void a_blank_cell_ends_with_either_of_its_processes(void **state)
     }
 }
 
-static void a_folder_that_is_not_there_changes_nothing(void **state)
+static void a_folder_that_is_not_there_changes_nothing(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     struct harness h;
     struct errmsg msg = {""};
@@ -125,9 +122,8 @@ static void a_folder_that_is_not_there_changes_nothing(void **state)
     harness_close(&h);
 }
 
-static void a_folder_of_everybody_is_refused(void **state)
+static void a_folder_of_everybody_is_refused(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     struct harness h;
     harness_open(&h, "hello", NULL);
@@ -139,9 +135,8 @@ static void a_folder_of_everybody_is_refused(void **state)
     harness_close(&h);
 }
 
-static void a_folder_without_specification_is_reported(void **state)
+static void a_folder_without_specification_is_reported(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     struct harness h;
     harness_open(&h, "hello", NULL);
@@ -167,9 +162,8 @@ static void spec_write(const struct harness *h)
     buffer_close(&json);
 }
 
-static void a_blank_cell_becomes_none_of_another_kind(void **state)
+static void a_blank_cell_becomes_none_of_another_kind(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     struct harness h;
     harness_open(&h, "hello", NULL);
@@ -185,9 +179,8 @@ static void a_blank_cell_becomes_none_of_another_kind(void **state)
 }
 
 /* The one that it was made with: its owner may have put a network into it. */
-static void a_blank_cell_takes_no_other_network_namespace(void **state)
+static void a_blank_cell_takes_no_other_network_namespace(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     for (int own = 0; own < 2; own++) {
         struct harness h;
@@ -219,12 +212,10 @@ struct world {
     bool closed;
 };
 
-static struct status describe(void *data, const struct prewarm_kind *kind, struct cell_spec *spec,
-                              struct errmsg *msg)
+static struct status describe(void *data, const struct prewarm_kind *, struct cell_spec *spec,
+                              struct errmsg *)
 {
     struct world *w = data;
-    (void)kind;
-    (void)msg;
     spec->mounts_count = 0;
     spec->memory_bytes = w->h.spec.memory_bytes;
     spec->cpu_millis = w->h.spec.cpu_millis;
@@ -286,9 +277,8 @@ static void world_close(struct world *w)
     harness_close(&w->h);
 }
 
-static void cells_are_prewarmed_up_to_the_count_and_replaced(void **state)
+static void cells_are_prewarmed_up_to_the_count_and_replaced(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     static struct world w;
     static struct prewarmed_cell cells[3];
@@ -313,9 +303,8 @@ static void cells_are_prewarmed_up_to_the_count_and_replaced(void **state)
 }
 
 /* They have files of the node as these were, and nobody may ask for them for days. */
-static void blank_cells_give_way_to_others(void **state)
+static void blank_cells_give_way_to_others(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     static struct world w;
     world_open_aging(&w, 2, 10);
@@ -330,9 +319,8 @@ static void blank_cells_give_way_to_others(void **state)
     world_close(&w);
 }
 
-static void a_count_of_zero_prewarms_none(void **state)
+static void a_count_of_zero_prewarms_none(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     static struct world w;
     static struct prewarmed_cell cell;
@@ -343,9 +331,8 @@ static void a_count_of_zero_prewarms_none(void **state)
     world_close(&w);
 }
 
-static void cells_are_prewarmed_for_the_requested_root(void **state)
+static void cells_are_prewarmed_for_the_requested_root(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     static struct world w;
     static struct prewarmed_cell cell;
@@ -363,9 +350,8 @@ static void cells_are_prewarmed_for_the_requested_root(void **state)
 }
 
 /* What stays of an image when the machine goes down, until the image is mounted again. */
-static void no_cell_is_prewarmed_for_an_empty_root(void **state)
+static void no_cell_is_prewarmed_for_an_empty_root(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     static struct world w;
     static struct prewarmed_cell cell;
@@ -391,9 +377,8 @@ static bool group_exists(const struct cgroup *g)
     return access(g->places[0].dir, F_OK) == 0;
 }
 
-static void a_new_agent_removes_its_own_empty_cgroups_and_no_others(void **state)
+static void a_new_agent_removes_its_own_empty_cgroups_and_no_others(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     static struct world w;
     static struct prewarmed_cell cell;

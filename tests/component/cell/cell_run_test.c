@@ -29,9 +29,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-static void a_program_runs_and_its_output_is_in_the_log(void **state)
+static void a_program_runs_and_its_output_is_in_the_log(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "hello", NULL);
     harness_run(&h);
@@ -45,9 +44,8 @@ static void a_program_runs_and_its_output_is_in_the_log(void **state)
     harness_close(&h);
 }
 
-static void the_exit_code_is_reported(void **state)
+static void the_exit_code_is_reported(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "exit", "42");
     harness_run(&h);
@@ -56,9 +54,8 @@ static void the_exit_code_is_reported(void **state)
     harness_close(&h);
 }
 
-static void a_crash_is_reported_with_its_signal(void **state)
+static void a_crash_is_reported_with_its_signal(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "segv", NULL);
     harness_run(&h);
@@ -68,9 +65,8 @@ static void a_crash_is_reported_with_its_signal(void **state)
     harness_close(&h);
 }
 
-static void the_environment_is_only_what_the_spec_says(void **state)
+static void the_environment_is_only_what_the_spec_says(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "environment", NULL);
     (void)snprintf(h.spec.workdir, sizeof h.spec.workdir, "/tmp");
@@ -82,9 +78,8 @@ static void the_environment_is_only_what_the_spec_says(void **state)
     harness_close(&h);
 }
 
-static void what_a_sealed_log_says_is_on_no_disk(void **state)
+static void what_a_sealed_log_says_is_on_no_disk(void **)
 {
-    (void)state;
     static const struct logring_seal seal = {.key = "of this log", .note = "of the agent"};
     for (int sealed = 0; sealed < 2; sealed++) {
         struct harness h;
@@ -98,9 +93,8 @@ static void what_a_sealed_log_says_is_on_no_disk(void **state)
     }
 }
 
-static void the_environment_of_a_running_cell_is_on_no_disk(void **state)
+static void the_environment_of_a_running_cell_is_on_no_disk(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "echo", NULL);
     harness_add_password(&h);
@@ -111,9 +105,8 @@ static void the_environment_of_a_running_cell_is_on_no_disk(void **state)
     harness_close(&h);
 }
 
-static void the_cell_holds_four_descriptors(void **state)
+static void the_cell_holds_four_descriptors(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "fds", NULL);
     harness_run(&h);
@@ -129,9 +122,8 @@ static void the_cell_holds_four_descriptors(void **state)
     harness_close(&h);
 }
 
-static void the_memory_limit_ends_the_cell_and_is_named(void **state)
+static void the_memory_limit_ends_the_cell_and_is_named(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     struct harness h;
     harness_open(&h, "hog", NULL);
@@ -143,9 +135,8 @@ static void the_memory_limit_ends_the_cell_and_is_named(void **state)
     harness_close(&h);
 }
 
-static void a_child_over_the_memory_limit_ends_the_whole_cell(void **state)
+static void a_child_over_the_memory_limit_ends_the_whole_cell(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     struct harness h;
     harness_open(&h, "hog_child", NULL);
@@ -155,9 +146,8 @@ static void a_child_over_the_memory_limit_ends_the_whole_cell(void **state)
     harness_close(&h);
 }
 
-static void a_fork_bomb_meets_the_process_limit(void **state)
+static void a_fork_bomb_meets_the_process_limit(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     struct harness h;
     harness_open(&h, "bomb", NULL);
@@ -170,9 +160,8 @@ static void a_fork_bomb_meets_the_process_limit(void **state)
     harness_close(&h);
 }
 
-static void tmp_is_full_at_its_size(void **state)
+static void tmp_is_full_at_its_size(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "fill", "/tmp");
     harness_run(&h);
@@ -180,9 +169,8 @@ static void tmp_is_full_at_its_size(void **state)
     harness_close(&h);
 }
 
-static void shared_memory_is_full_at_its_size(void **state)
+static void shared_memory_is_full_at_its_size(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "fill", "/dev/shm");
     harness_run(&h);
@@ -191,9 +179,8 @@ static void shared_memory_is_full_at_its_size(void **state)
 }
 
 /* Also where process 1 comes from a cell that was made ahead for other limits. */
-static void a_program_sees_the_memory_and_processors_of_its_cell(void **state)
+static void a_program_sees_the_memory_and_processors_of_its_cell(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "machine", NULL);
     h.spec.cpu_millis = 300;
@@ -213,9 +200,8 @@ static void a_program_sees_the_memory_and_processors_of_its_cell(void **state)
     harness_close(&h);
 }
 
-static void tmp_has_a_limit_on_files_too(void **state)
+static void tmp_has_a_limit_on_files_too(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "inodes", "/tmp");
     harness_run(&h);
@@ -224,9 +210,8 @@ static void tmp_has_a_limit_on_files_too(void **state)
     harness_close(&h);
 }
 
-static void a_file_over_the_size_limit_is_refused(void **state)
+static void a_file_over_the_size_limit_is_refused(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "big_file", NULL);
     h.spec.cgroup[0] = '\0';
@@ -238,9 +223,8 @@ static void a_file_over_the_size_limit_is_refused(void **state)
 }
 
 /* Where a machine lacks a controller, what it would count is unknown, and the rest works. */
-static void a_cell_runs_without_each_of_its_controllers(void **state)
+static void a_cell_runs_without_each_of_its_controllers(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     static const wall_set without[] = {WALL_BIT(CGROUP_MEMORY) | WALL_BIT(CGROUP_SWAP),
                                        WALL_BIT(CGROUP_CPU), WALL_BIT(CGROUP_PIDS)};
@@ -256,9 +240,8 @@ static void a_cell_runs_without_each_of_its_controllers(void **state)
 }
 
 /* What it holds is counted there: runtimes reserve far more than they use. */
-static void a_file_in_a_group_may_have_holes_of_any_size(void **state)
+static void a_file_in_a_group_may_have_holes_of_any_size(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     struct harness h;
     harness_open(&h, "big_file", NULL);
@@ -267,9 +250,8 @@ static void a_file_in_a_group_may_have_holes_of_any_size(void **state)
     harness_close(&h);
 }
 
-static void a_file_named_by_path_has_the_same_limit(void **state)
+static void a_file_named_by_path_has_the_same_limit(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "big_named_file", "8388608");
     h.spec.cgroup[0] = '\0';
@@ -283,9 +265,8 @@ static void a_file_named_by_path_has_the_same_limit(void **state)
     harness_close(&h);
 }
 
-static void a_flood_of_output_keeps_only_its_end(void **state)
+static void a_flood_of_output_keeps_only_its_end(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "print", "67108864");
     h.spec.log_bytes = 64 << 10;
@@ -301,9 +282,8 @@ static void a_flood_of_output_keeps_only_its_end(void **state)
     harness_close(&h);
 }
 
-static void a_spinning_cell_is_killed_on_request(void **state)
+static void a_spinning_cell_is_killed_on_request(void **)
 {
-    (void)state;
     struct harness h;
     struct errmsg msg = {""};
     harness_open(&h, "spin", NULL);
@@ -319,9 +299,8 @@ static void a_spinning_cell_is_killed_on_request(void **state)
     harness_close(&h);
 }
 
-static void usage_shows_what_a_cell_uses(void **state)
+static void usage_shows_what_a_cell_uses(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     struct harness h;
     struct errmsg msg = {""};
@@ -342,9 +321,8 @@ static void usage_shows_what_a_cell_uses(void **state)
     harness_close(&h);
 }
 
-static void stop_asks_first(void **state)
+static void stop_asks_first(void **)
 {
-    (void)state;
     struct harness h;
     struct errmsg msg = {""};
     harness_open(&h, "polite", NULL);
@@ -360,9 +338,8 @@ static void stop_asks_first(void **state)
     harness_close(&h);
 }
 
-static void stop_becomes_force_after_its_time(void **state)
+static void stop_becomes_force_after_its_time(void **)
 {
-    (void)state;
     struct harness h;
     struct errmsg msg = {""};
     harness_open(&h, "stubborn", NULL);
@@ -378,9 +355,8 @@ static void stop_becomes_force_after_its_time(void **state)
     harness_close(&h);
 }
 
-static void a_signal_to_skep_cell_means_stop(void **state)
+static void a_signal_to_skep_cell_means_stop(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "polite", NULL);
     harness_start(&h);
@@ -393,9 +369,8 @@ static void a_signal_to_skep_cell_means_stop(void **state)
     harness_close(&h);
 }
 
-static void orphans_end_with_process_1(void **state)
+static void orphans_end_with_process_1(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "orphans", NULL);
     harness_run(&h);
@@ -403,9 +378,8 @@ static void orphans_end_with_process_1(void **state)
     harness_close(&h);
 }
 
-static void the_cell_dies_with_skep_cell(void **state)
+static void the_cell_dies_with_skep_cell(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "stubborn", NULL);
     harness_start(&h);
@@ -426,9 +400,8 @@ static void the_cell_dies_with_skep_cell(void **state)
     harness_close(&h);
 }
 
-static void the_host_is_not_reachable_and_the_own_loopback_is(void **state)
+static void the_host_is_not_reachable_and_the_own_loopback_is(void **)
 {
-    (void)state;
     struct sockaddr_in address = {.sin_family = AF_INET};
     address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     socklen_t size = sizeof address;
@@ -447,9 +420,8 @@ static void the_host_is_not_reachable_and_the_own_loopback_is(void **state)
     harness_close(&h);
 }
 
-static void the_own_network_has_all_ports(void **state)
+static void the_own_network_has_all_ports(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "ports", NULL);
     harness_run(&h);
@@ -458,9 +430,8 @@ static void the_own_network_has_all_ports(void **state)
 }
 
 /* The cell is inside a network namespace that was made for it, and cannot change anything of it. */
-static void a_network_namespace_made_ahead_is_used_and_not_the_cell_s(void **state)
+static void a_network_namespace_made_ahead_is_used_and_not_the_cell_s(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     int own = open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC);
     assert_true(own >= 0);
@@ -497,9 +468,8 @@ static void a_network_namespace_made_ahead_is_used_and_not_the_cell_s(void **sta
     (void)close(own);
 }
 
-static void closed_output_costs_nothing(void **state)
+static void closed_output_costs_nothing(void **)
 {
-    (void)state;
     struct harness h;
     struct errmsg msg = {""};
     char byte = 0;
@@ -513,9 +483,8 @@ static void closed_output_costs_nothing(void **state)
     harness_close(&h);
 }
 
-static void many_cells_leave_nothing(void **state)
+static void many_cells_leave_nothing(void **)
 {
-    (void)state;
     enum { CELLS = 8 };
     static struct harness h[CELLS];
     for (size_t i = 0; i < CELLS; i++) {
@@ -551,9 +520,8 @@ static void run_restored(struct harness *h, const char *action)
 
 /* What a restored process gives back reads as zeros, and only that; what is not of a memory file,
  * or wrong, is the kernel's. */
-static void memory_of_a_snapshot_is_given_back_as_zeros(void **state)
+static void memory_of_a_snapshot_is_given_back_as_zeros(void **)
 {
-    (void)state;
     struct harness h;
     run_restored(&h, "give_back");
     assert_string_equal((char *)h.log.data, "dontneed: w..x\n"
@@ -568,18 +536,16 @@ static void memory_of_a_snapshot_is_given_back_as_zeros(void **state)
     harness_close(&h);
 }
 
-static void whoever_is_killed_while_it_gives_back_is_reaped(void **state)
+static void whoever_is_killed_while_it_gives_back_is_reaped(void **)
 {
-    (void)state;
     struct harness h;
     run_restored(&h, "give_back_killed");
     assert_string_equal((char *)h.log.data, "reaped: 100\n");
     harness_close(&h);
 }
 
-static void odd_opens_are_served_as_outside(void **state)
+static void odd_opens_are_served_as_outside(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "odd_opens", NULL);
     harness_run(&h);
@@ -591,9 +557,8 @@ static void odd_opens_are_served_as_outside(void **state)
 }
 
 /* Elsewhere a private map of a memory file is what it says it is. */
-static void memory_files_keep_their_bytes_in_other_cells(void **state)
+static void memory_files_keep_their_bytes_in_other_cells(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "give_back", NULL);
     harness_run(&h);
@@ -602,9 +567,8 @@ static void memory_files_keep_their_bytes_in_other_cells(void **state)
 }
 
 /* The kernel's answer and the sentry's are the same word; a refusal is told in the log. */
-static void the_driver_of_a_gpu_is_asked_itself(void **state)
+static void the_driver_of_a_gpu_is_asked_itself(void **)
 {
-    (void)state;
     static struct cell_mount device = {.source = "/dev/zero", .target = "/dev/nvidia0"};
     for (uint32_t gpu = 0; gpu < 2; gpu++) {
         struct harness h;
@@ -621,9 +585,8 @@ static void the_driver_of_a_gpu_is_asked_itself(void **state)
 }
 
 /* Each layer has a link of its own, and one that all have. */
-static void the_most_layers_form_one_read_only_directory(void **state)
+static void the_most_layers_form_one_read_only_directory(void **)
 {
-    (void)state;
     static struct cell_mount all[1 + CELL_LAYERS_MAX];
     static char shell[] = "/bin/sh", option[] = "-c",
                 script[] = "cd /stack; echo $(ls | wc -l) links, top $(readlink same); mkdir new";
@@ -661,9 +624,8 @@ static int log_count(const struct harness *h, const char *text)
     return count;
 }
 
-static void each_refused_call_is_told_once_by_its_name(void **state)
+static void each_refused_call_is_told_once_by_its_name(void **)
 {
-    (void)state;
     static struct cell_mount device = {.source = "/dev/zero", .target = "/dev/nvidia0"};
     static const char *const lines[] = {
         "skep refused the system call ptrace(",
@@ -693,9 +655,8 @@ static void each_refused_call_is_told_once_by_its_name(void **state)
     }
 }
 
-static void the_log_of_refusals_is_bounded(void **state)
+static void the_log_of_refusals_is_bounded(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "many_forbidden", NULL);
     harness_run(&h);

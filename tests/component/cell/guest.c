@@ -36,9 +36,8 @@ static long number(const char *text)
     return text != NULL ? strtol(text, NULL, 10) : 0;
 }
 
-static int do_hello(const char *argument)
+static int do_hello(const char *)
 {
-    (void)argument;
     (void)!write(1, "hello\n", 6);
     return 0;
 }
@@ -48,16 +47,14 @@ static int do_exit(const char *argument)
     return (int)number(argument);
 }
 
-static int do_segv(const char *argument)
+static int do_segv(const char *)
 {
-    (void)argument;
     *(volatile int *)(uintptr_t)8 = 1;
     return 0;
 }
 
-static int do_spin(const char *argument)
+static int do_spin(const char *)
 {
-    (void)argument;
     printf("spinning\n");
     fflush(stdout);
     volatile bool spins = true;
@@ -66,9 +63,8 @@ static int do_spin(const char *argument)
     return 0;
 }
 
-static int do_hog(const char *argument)
+static int do_hog(const char *)
 {
-    (void)argument;
     for (;;) {
         char *p = mmap(NULL, 1 << 20, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
         if (p == MAP_FAILED) {
@@ -92,9 +88,8 @@ static int do_hog_child(const char *argument)
 }
 
 /* Children fork too, as a bomb does. */
-static int do_bomb(const char *argument)
+static int do_bomb(const char *)
 {
-    (void)argument;
     int refused = 0;
     for (int i = 0; i < 200; i++) {
         pid_t pid = fork();
@@ -152,9 +147,8 @@ static int do_inodes(const char *argument)
 }
 
 /* A file larger than the limit, which SIGXFSZ ends. */
-static int do_big_file(const char *argument)
+static int do_big_file(const char *)
 {
-    (void)argument;
     int fd = open("/tmp/big", O_CREAT | O_WRONLY, 0600);
     return ftruncate(fd, 1LL << 40) == 0 ? 0 : 1;
 }
@@ -209,9 +203,8 @@ static int do_print(const char *argument)
     return 0;
 }
 
-static int do_fds(const char *argument)
+static int do_fds(const char *)
 {
-    (void)argument;
     DIR *dir = opendir("/proc/self/fd");
     if (dir == NULL) {
         return 1;
@@ -231,9 +224,8 @@ static int do_fds(const char *argument)
 }
 
 /* What descriptors 4 and 5 hold. */
-static int do_restored(const char *argument)
+static int do_restored(const char *)
 {
-    (void)argument;
     for (int fd = 4; fd <= 5; fd++) {
         char text[32] = "";
         ssize_t size = pread(fd, text, sizeof text - 1, 0);
@@ -242,9 +234,8 @@ static int do_restored(const char *argument)
     return 0;
 }
 
-static int do_environment(const char *argument)
+static int do_environment(const char *)
 {
-    (void)argument;
     for (char **e = environ; *e != NULL; e++) {
         printf("env %s\n", *e);
     }
@@ -284,9 +275,8 @@ static int do_connect(const char *argument)
 }
 
 /* Ports that outside belong to root alone. */
-static int do_ports(const char *argument)
+static int do_ports(const char *)
 {
-    (void)argument;
     struct sockaddr_in own = {.sin_family = AF_INET, .sin_port = htons(80)};
     int error = bind(socket(AF_INET, SOCK_STREAM, 0), (struct sockaddr *)&own, sizeof own);
     printf("port 80: %s\n", error == 0 ? "bound" : strerror(errno));
@@ -294,9 +284,8 @@ static int do_ports(const char *argument)
 }
 
 /* What only the owner of a network namespace may do. */
-static int do_netpower(const char *argument)
+static int do_netpower(const char *)
 {
-    (void)argument;
     struct ifreq request = {.ifr_name = "lo"};
     int fd = socket(AF_INET, SOCK_DGRAM, 0);
     printf("raw %s\n", socket(AF_INET, SOCK_RAW, IPPROTO_ICMP) < 0 ? "no" : "yes");
@@ -310,9 +299,8 @@ static int do_netpower(const char *argument)
     return 0;
 }
 
-static int do_stubborn(const char *argument)
+static int do_stubborn(const char *)
 {
-    (void)argument;
     signal(SIGTERM, SIG_IGN);
     printf("deaf\n");
     fflush(stdout);
@@ -322,15 +310,13 @@ static int do_stubborn(const char *argument)
     return 0;
 }
 
-static void on_term(int number)
+static void on_term(int)
 {
-    (void)number;
     _exit(7);
 }
 
-static int do_polite(const char *argument)
+static int do_polite(const char *)
 {
-    (void)argument;
     signal(SIGTERM, on_term);
     printf("listening\n");
     fflush(stdout);
@@ -363,9 +349,8 @@ static int do_echo(const char *argument)
 }
 
 /* Grandchildren that outlive process 1's will. */
-static int do_orphans(const char *argument)
+static int do_orphans(const char *)
 {
-    (void)argument;
     for (int i = 0; i < 3; i++) {
         if (fork() == 0) {
             setsid();
@@ -378,9 +363,8 @@ static int do_orphans(const char *argument)
     return 0;
 }
 
-static int do_close_output(const char *argument)
+static int do_close_output(const char *)
 {
-    (void)argument;
     close(1);
     close(2);
     send(3, "x", 1, 0);
@@ -391,9 +375,8 @@ static int do_close_output(const char *argument)
 }
 
 /* What the mounts of a cell allow and Landlock does not. */
-static int do_write_proc(const char *argument)
+static int do_write_proc(const char *)
 {
-    (void)argument;
     int fd = open("/proc/self/oom_score_adj", O_WRONLY);
     printf("proc: %s\n", fd >= 0 && write(fd, "900", 3) == 3 ? "written" : strerror(errno));
     fd = open("/tmp/a", O_WRONLY | O_CREAT, 0600);
@@ -407,9 +390,8 @@ static int do_write_proc(const char *argument)
 
 /* Every name at the top of /proc that is no process, and what is in /. */
 /* Has the sentry do something, says so, and stays. */
-static int do_serve(const char *argument)
+static int do_serve(const char *)
 {
-    (void)argument;
     printf("%s\n", sysinfo(&(struct sysinfo){}) == 0 ? "served" : "refused");
     (void)fflush(stdout);
     for (;;) {
@@ -419,9 +401,8 @@ static int do_serve(const char *argument)
 }
 
 /* Calls that are refused, one of them twice. */
-static int do_forbidden(const char *argument)
+static int do_forbidden(const char *)
 {
-    (void)argument;
     for (int i = 0; i < 2; i++) {
         (void)syscall(SYS_ptrace, i, 0, 0, 0);
         (void)syscall(SYS_mount, 0, 0, 0, 0, 0);
@@ -439,9 +420,8 @@ static int do_forbidden(const char *argument)
     return 0;
 }
 
-static int do_many_forbidden(const char *argument)
+static int do_many_forbidden(const char *)
 {
-    (void)argument;
     for (int i = 0; i < 200; i++) {
         (void)ioctl(0, 0x1200 + i);
         (void)syscall(9000 + i);
@@ -543,9 +523,8 @@ static void print_pages(const char *what, const char *at, int first, int count)
 
 static volatile sig_atomic_t alarms;
 
-static void on_alarm(int number)
+static void on_alarm(int)
 {
-    (void)number;
     alarms++;
 }
 
@@ -574,9 +553,8 @@ static void *give_back_often(void *bad)
     return NULL;
 }
 
-static int do_give_back(const char *argument)
+static int do_give_back(const char *)
 {
-    (void)argument;
     map_state();
     char *at = map_snapshot();
     at[0] = 'w';
@@ -615,9 +593,8 @@ static int do_give_back(const char *argument)
 
 /* Children that are killed while memory in many parts is given back for them: each can be
  * reaped. */
-static int do_give_back_killed(const char *argument)
+static int do_give_back_killed(const char *)
 {
-    (void)argument;
     map_state();
     int reaped = 0;
     for (int i = 0; i < 100; i++) {
@@ -671,9 +648,8 @@ static int open_often(void)
 }
 
 /* What was served wrongly once. */
-static int do_odd_opens(const char *argument)
+static int do_odd_opens(const char *)
 {
-    (void)argument;
     (void)mkfifo("/tmp/fifo", 0600);
     printf("wrong: %d\n", open_often());
     pid_t pid = fork();
@@ -735,9 +711,8 @@ static void print_file(const char *path)
 }
 
 /* What it is told of the machine. */
-static int do_machine(const char *argument)
+static int do_machine(const char *)
 {
-    (void)argument;
     static const char *const files[] = {"/proc/meminfo",
                                         "/proc/stat",
                                         "//proc/./cpuinfo",
@@ -773,9 +748,8 @@ static int do_machine(const char *argument)
     return 0;
 }
 
-static int do_list_proc(const char *argument)
+static int do_list_proc(const char *)
 {
-    (void)argument;
     struct dirent **entries = NULL;
     const int proc = open("/proc", O_PATH);
     const int count = scandir("/proc", &entries, NULL, alphasort);

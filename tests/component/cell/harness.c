@@ -267,9 +267,8 @@ void harness_wait_log(struct harness *h, const char *text)
 
 static const char *wanted;
 
-static int search_entry(const char *path, const struct stat *st, int type, struct FTW *ftw)
+static int search_entry(const char *path, const struct stat *st, int type, struct FTW *)
 {
-    (void)ftw;
     if (type != FTW_F || !S_ISREG(st->st_mode)) {
         return 0;
     }
@@ -290,11 +289,8 @@ bool harness_disk_has(const struct harness *h, const char *text)
     return nftw(h->folder, search_entry, 16, FTW_PHYS) != 0;
 }
 
-static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *ftw)
+static int remove_entry(const char *path, const struct stat *, int, struct FTW *)
 {
-    (void)st;
-    (void)type;
-    (void)ftw;
     return remove(path);
 }
 

@@ -43,9 +43,8 @@ static struct stat stat_of(const char *path)
     return st;
 }
 
-static int top_make(void **state)
+static int top_make(void **)
 {
-    (void)state;
     const char *tmp = getenv("TMPDIR");
     (void)snprintf(top, sizeof top, "%s/skep-root-test-XXXXXX", tmp != NULL ? tmp : "/tmp");
     assert_true(mkdtemp(top) != NULL && chdir(top) == 0);
@@ -62,9 +61,8 @@ static int top_make(void **state)
     return 0;
 }
 
-static int top_remove(void **state)
+static int top_remove(void **)
 {
-    (void)state;
     return chdir("/") == 0 && status_is_ok(package_remove(top, NULL)) ? 0 : -1;
 }
 
@@ -102,9 +100,8 @@ static void expect_end(enum cell_end end, const char *text)
     harness_close(&cell);
 }
 
-static void changes_stay_in_the_instance(void **state)
+static void changes_stay_in_the_instance(void **)
 {
-    (void)state;
     for (int i = 0; i < 2; i++) {
         prepare(&cell, "change");
         (void)snprintf(cell.spec.workdir, sizeof cell.spec.workdir, "/srv/new");
@@ -114,9 +111,8 @@ static void changes_stay_in_the_instance(void **state)
     assert_int_equal(stat_of("image/etc/motd").st_size, strlen("image"));
 }
 
-static void the_files_with_the_host_name_are_complete_and_writable(void **state)
+static void the_files_with_the_host_name_are_complete_and_writable(void **)
 {
-    (void)state;
     static const char *const rows[][2] = {
         {"/etc/hosts", "access rw\n" CELL_ETC_HOSTS "127.0.0.1 hive\n"},
         {"/etc/hostname", "access rw\nhive\n"},
@@ -129,16 +125,14 @@ static void the_files_with_the_host_name_are_complete_and_writable(void **state)
     }
 }
 
-static void a_server_drops_root(void **state)
+static void a_server_drops_root(void **)
 {
-    (void)state;
     prepare(&cell, "drop");
     expect_end(CELL_END_EXIT, "out\nerr\n");
 }
 
-static void a_server_starts_as_its_user(void **state)
+static void a_server_starts_as_its_user(void **)
 {
-    (void)state;
     prepare(&cell, "user");
     cell.spec.user = 33;
     cell.spec.group = 34;
@@ -146,9 +140,8 @@ static void a_server_starts_as_its_user(void **state)
     expect_end(CELL_END_EXIT, "out\nerr\n");
 }
 
-static void the_most_layers_lie_above_the_image(void **state)
+static void the_most_layers_lie_above_the_image(void **)
 {
-    (void)state;
     static struct cell_mount layers[CELL_ROOT_LAYERS_MAX];
     prepare(&cell, "layered");
     for (int i = 0; i < CELL_ROOT_LAYERS_MAX; i++) {
@@ -164,9 +157,8 @@ static void the_most_layers_lie_above_the_image(void **state)
     expect_end(CELL_END_EXIT, "");
 }
 
-static void links_at_mount_points_never_reach_the_host(void **state)
+static void links_at_mount_points_never_reach_the_host(void **)
 {
-    (void)state;
     static const char *const links[] = {"image/dev", "image/proc",  "image/sys",      "image/tmp",
                                         "image/opt", "image/guest", "image/etc/hosts"};
     char bait[sizeof top + 32];
@@ -186,9 +178,8 @@ static void links_at_mount_points_never_reach_the_host(void **state)
     assert_int_equal(rmdir("bait"), 0);
 }
 
-static void a_gpu_cell_gets_devices_and_package_layers(void **state)
+static void a_gpu_cell_gets_devices_and_package_layers(void **)
 {
-    (void)state;
     static struct cell_mount device = {.source = "/dev/null", .target = "/dev/dri/card0"};
     static struct cell_mount layer = {.target = "/opt/code"};
     prepare(&cell, "gpu");
@@ -202,9 +193,8 @@ static void a_gpu_cell_gets_devices_and_package_layers(void **state)
     expect_end(CELL_END_EXIT, "");
 }
 
-static void the_upper_directory_is_no_working_directory(void **state)
+static void the_upper_directory_is_no_working_directory(void **)
 {
-    (void)state;
     char link[32];
     prepare(&cell, "nothing");
     (void)snprintf(link, sizeof link, "/proc/self/fd/%d", CELL_UPPER_FD);
@@ -213,9 +203,8 @@ static void the_upper_directory_is_no_working_directory(void **state)
     expect_end(CELL_END_SETUP, "working directory /start: No such file");
 }
 
-static void the_private_procfs_is_no_working_directory(void **state)
+static void the_private_procfs_is_no_working_directory(void **)
 {
-    (void)state;
     char link[32];
     prepare(&cell, "nothing");
     cell.spec.workstation = 1;
@@ -225,9 +214,8 @@ static void the_private_procfs_is_no_working_directory(void **state)
     expect_end(CELL_END_SETUP, "working directory /start: Too many levels");
 }
 
-static void a_root_in_memory_is_bounded(void **state)
+static void a_root_in_memory_is_bounded(void **)
 {
-    (void)state;
     prepare(&cell, "fill");
     expect_end(CELL_END_EXIT, "");
     prepare(&cell, "files");
@@ -238,9 +226,8 @@ static void a_root_in_memory_is_bounded(void **state)
     expect_end(CELL_END_OOM, "memory limit");
 }
 
-static void a_disk_holds_a_new_root_for_each_cell(void **state)
+static void a_disk_holds_a_new_root_for_each_cell(void **)
 {
-    (void)state;
     for (int i = 0; i < 2; i++) {
         prepare(&cell, "disk");
         (void)snprintf(cell.spec.root_disk, sizeof cell.spec.root_disk, "%s/source", top);
@@ -248,9 +235,8 @@ static void a_disk_holds_a_new_root_for_each_cell(void **state)
     }
 }
 
-static void a_volume_keeps_its_owners(void **state)
+static void a_volume_keeps_its_owners(void **)
 {
-    (void)state;
     prepare(&cell, "store");
     source_mount("/data", CELL_VOLUME | CELL_VOLUME_WRITE);
     expect_end(CELL_END_EXIT, "");
@@ -265,9 +251,8 @@ static void a_volume_keeps_its_owners(void **state)
     }
 }
 
-static void set_id_bits_are_refused_only_in_a_directory(void **state)
+static void set_id_bits_are_refused_only_in_a_directory(void **)
 {
-    (void)state;
     for (uint32_t writable = 0; writable < 2; writable++) {
         prepare(&cell, "set-id");
         cell.spec.writable_root = writable;
@@ -288,9 +273,8 @@ static void prepare_with_one_range(struct harness *h, const char *action)
     h->spec.stop_ms = 1;
 }
 
-static void a_range_belongs_to_one_cell_until_it_ends(void **state)
+static void a_range_belongs_to_one_cell_until_it_ends(void **)
 {
-    (void)state;
     static struct harness holder;
     prepare_with_one_range(&holder, "stay");
     harness_start(&holder);
@@ -311,9 +295,8 @@ static void a_range_belongs_to_one_cell_until_it_ends(void **state)
 }
 
 /* A timer holds a queued signal, so root is at its limit here. */
-static void queued_signals_do_not_count_against_root(void **state)
+static void queued_signals_do_not_count_against_root(void **)
 {
-    (void)state;
     timer_t timer;
     struct rlimit old;
     prepare(&cell, "timer");

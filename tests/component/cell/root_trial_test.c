@@ -75,9 +75,8 @@ static struct errmsg reason_with(struct fault f)
     return why;
 }
 
-static void the_kernels_version_does_not_count(void **state)
+static void the_kernels_version_does_not_count(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     struct utsname name;
     const int before = personality(UNAME26);
@@ -88,18 +87,16 @@ static void the_kernels_version_does_not_count(void **state)
 }
 
 /* Whether erofs mounts a file depends on the kernel's version and options, and on the disk. */
-static void without_a_loop_device_the_image_is_a_file(void **state)
+static void without_a_loop_device_the_image_is_a_file(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     const struct errmsg why = reason_with((struct fault){SYS_ioctl, 1, LOOP_CTL_GET_FREE, ENOSPC});
     assert_true(why.text[0] == '\0' ||
                 strstr(why.text, "(Block device required); run modprobe") != NULL);
 }
 
-static void a_failure_names_its_step_and_a_remedy(void **state)
+static void a_failure_names_its_step_and_a_remedy(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     static const struct {
         struct fault fault;

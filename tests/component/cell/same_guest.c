@@ -59,9 +59,8 @@ static long size_of(const char *path)
 
 static volatile sig_atomic_t signals;
 
-static void on_signal(int number)
+static void on_signal(int)
 {
-    (void)number;
     signals++;
 }
 
@@ -195,9 +194,8 @@ static long do_watch(void)
 
 static volatile bool busy_ends;
 
-static void *busy(void *data)
+static void *busy(void *)
 {
-    (void)data;
     sigset_t all;
     (void)sigfillset(&all);
     (void)pthread_sigmask(SIG_SETMASK, &all, NULL);
@@ -291,9 +289,8 @@ static long connect_to(const struct sockaddr_in *at, long limit_us)
 }
 
 /* Writes once some signals have come to the thread that waits for a writer. */
-static void *write_later(void *data)
+static void *write_later(void *)
 {
-    (void)data;
     sigset_t all;
     (void)sigfillset(&all);
     (void)pthread_sigmask(SIG_SETMASK, &all, NULL);

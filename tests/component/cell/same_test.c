@@ -35,11 +35,8 @@ __attribute__((noreturn)) static void program_run(const char *group, const char 
     _exit(1);
 }
 
-static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *ftw)
+static int remove_entry(const char *path, const struct stat *, int, struct FTW *)
 {
-    (void)st;
-    (void)type;
-    (void)ftw;
     return remove(path);
 }
 
@@ -83,69 +80,58 @@ static void assert_same(const char *group)
     harness_close(&h);
 }
 
-static void no_call_fails_because_of_a_signal(void **state)
+static void no_call_fails_because_of_a_signal(void **)
 {
-    (void)state;
     assert_same("signals");
 }
 
-static void nor_in_a_process_that_hides_itself(void **state)
+static void nor_in_a_process_that_hides_itself(void **)
 {
-    (void)state;
     assert_same("secrets");
 }
 
-static void calls_that_wait_end_by_time_and_signals(void **state)
+static void calls_that_wait_end_by_time_and_signals(void **)
 {
-    (void)state;
     assert_same("waits");
 }
 
-static void named_pipes_lose_nothing(void **state)
+static void named_pipes_lose_nothing(void **)
 {
-    (void)state;
     assert_same("pipes");
 }
 
-static void a_file_stays_as_it_is_without_a_descriptor(void **state)
+static void a_file_stays_as_it_is_without_a_descriptor(void **)
 {
-    (void)state;
     assert_same("descriptors");
 }
 
-static void links_lead_to_what_is_the_processs_own(void **state)
+static void links_lead_to_what_is_the_processs_own(void **)
 {
-    (void)state;
     assert_same("links");
 }
 
-static void unix_sockets_tell_who_is_there(void **state)
+static void unix_sockets_tell_who_is_there(void **)
 {
-    (void)state;
     assert_same("sockets");
 }
 
-static void questions_leave_no_line_in_the_log(void **state)
+static void questions_leave_no_line_in_the_log(void **)
 {
-    (void)state;
     assert_same("questions");
 }
 
-static void watches_find_the_same_files(void **state)
+static void watches_find_the_same_files(void **)
 {
-    (void)state;
     assert_same("watches");
 }
 
-static void processes_share_system_v_objects(void **state)
+static void processes_share_system_v_objects(void **)
 {
-    (void)state;
     assert_same("system_v");
 }
 
-static void system_v_segments_count_as_memory(void **state)
+static void system_v_segments_count_as_memory(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     struct harness h;
     harness_open(&h, "segments", "/tmp");
@@ -156,9 +142,8 @@ static void system_v_segments_count_as_memory(void **state)
 }
 
 /* It would refuse renames between directories. An attempt to enter no ruleset fails. */
-static void the_first_version_of_landlock_is_not_entered(void **state)
+static void the_first_version_of_landlock_is_not_entered(void **)
 {
-    (void)state;
     assert_int_equal(landlock_guest_enter(-1, 1), 0);
     assert_int_not_equal(landlock_guest_enter(-1, 2), 0);
 }

@@ -34,9 +34,8 @@
         }                                                                                          \
     } while (0)
 
-static void proc_is_read_only(void **state)
+static void proc_is_read_only(void **)
 {
-    (void)state;
     NEEDS_LANDLOCK(2);
     struct harness h;
     harness_open(&h, "write_proc", NULL);
@@ -49,9 +48,8 @@ static void proc_is_read_only(void **state)
 }
 
 /* The mounts refuse the same writes. Landlock alone is tested below. */
-static void a_cell_runs_without_landlock_where_it_is_not_needed(void **state)
+static void a_cell_runs_without_landlock_where_it_is_not_needed(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "write_proc", NULL);
     h.spec.walls_not_needed = WALL_BIT(LANDLOCK);
@@ -61,9 +59,8 @@ static void a_cell_runs_without_landlock_where_it_is_not_needed(void **state)
     harness_close(&h);
 }
 
-static void proc_opens_only_processes_and_the_cells_own_files(void **state)
+static void proc_opens_only_processes_and_the_cells_own_files(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "list_proc", NULL);
     harness_run(&h);
@@ -170,9 +167,8 @@ static int under_landlock(int (*fn)(void))
     return WEXITSTATUS(status);
 }
 
-static int folders_make(void **state)
+static int folders_make(void **)
 {
-    (void)state;
     char copy[256];
     (void)snprintf(inside, sizeof inside, "/tmp/skep-landlock-XXXXXX");
     (void)snprintf(outside, sizeof outside, "/var/tmp/skep-landlock-XXXXXX");
@@ -183,17 +179,15 @@ static int folders_make(void **state)
     return system(copy); // NOLINT(cert-env33-c): a test's own folder
 }
 
-static int folders_remove(void **state)
+static int folders_remove(void **)
 {
-    (void)state;
     char path[sizeof inside + 2];
     (void)snprintf(path, sizeof path, "%s/x", inside);
     return unlink(path) == 0 && rmdir(inside) == 0 && rmdir(outside) == 0 ? 0 : -1;
 }
 
-static void nothing_is_written_outside_of_tmp(void **state)
+static void nothing_is_written_outside_of_tmp(void **)
 {
-    (void)state;
     NEEDS_LANDLOCK(1);
     assert_int_equal(under_landlock(write_outside), 0);
     assert_int_equal(under_landlock(mkdir_outside), 0);
@@ -202,9 +196,8 @@ static void nothing_is_written_outside_of_tmp(void **state)
     assert_int_equal(under_landlock(write_null), 0);
 }
 
-static void tmp_takes_files_but_no_devices_and_no_programs(void **state)
+static void tmp_takes_files_but_no_devices_and_no_programs(void **)
 {
-    (void)state;
     NEEDS_LANDLOCK(1);
     assert_int_equal(under_landlock(write_inside), 0);
     assert_int_equal(under_landlock(device_inside), 0);
@@ -212,9 +205,8 @@ static void tmp_takes_files_but_no_devices_and_no_programs(void **state)
     assert_int_equal(under_landlock(execute_outside), 0);
 }
 
-static void signals_end_at_the_rules(void **state)
+static void signals_end_at_the_rules(void **)
 {
-    (void)state;
     NEEDS_LANDLOCK(6);
     assert_int_equal(under_landlock(signal_outside), 0);
 }
@@ -241,9 +233,8 @@ static void stop(struct harness *h)
     harness_close(h);
 }
 
-static void a_cell_is_weighed_by_its_processors(void **state)
+static void a_cell_is_weighed_by_its_processors(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     struct harness h;
     char text[128];
@@ -258,9 +249,8 @@ static void a_cell_is_weighed_by_its_processors(void **state)
     stop(&h);
 }
 
-static void swap_is_counted_with_memory(void **state)
+static void swap_is_counted_with_memory(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     struct harness h;
     char text[128];
@@ -273,9 +263,8 @@ static void swap_is_counted_with_memory(void **state)
     stop(&h);
 }
 
-static void a_limit_of_disks_is_set(void **state)
+static void a_limit_of_disks_is_set(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     struct walls_question q = {
         .walls = WALL_BIT(CGROUP_IO), .cgroup = "skep-test-io", .io_bps = 1 << 20};
@@ -331,9 +320,8 @@ static int probe_with_hidden_disk(const struct walls_question *q)
     return !made ? 2 : found.missing != 0;
 }
 
-static void disks_without_a_number_are_passed_over(void **state)
+static void disks_without_a_number_are_passed_over(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     struct walls_question q = {
         .walls = WALL_BIT(CGROUP_IO), .cgroup = "skep-test-hidden", .io_bps = 1 << 20};
@@ -353,9 +341,8 @@ static void disks_without_a_number_are_passed_over(void **state)
     assert_int_equal(WEXITSTATUS(status), 0);
 }
 
-static void a_group_is_made_without_what_is_not_needed(void **state)
+static void a_group_is_made_without_what_is_not_needed(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     struct harness h;
     char path[CGROUP_MOUNT_BYTES_MAX + 512];
@@ -375,9 +362,8 @@ static void a_group_is_made_without_what_is_not_needed(void **state)
 
 /* ---- Users ---- */
 
-static void a_cell_runs_as_the_user_it_was_given(void **state)
+static void a_cell_runs_as_the_user_it_was_given(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     struct harness h;
     struct stat st;
@@ -396,9 +382,8 @@ static void a_cell_runs_as_the_user_it_was_given(void **state)
 
 /* ---- Probes ---- */
 
-static void probes_leave_nothing(void **state)
+static void probes_leave_nothing(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     struct walls_question q = {
         .walls = (UINT32_C(1) << WALLS_COUNT_) - 1, .cgroup = "skep-test-probe", .uid = 2000000000};

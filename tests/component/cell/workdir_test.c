@@ -65,15 +65,13 @@ static void changes_are_private_and_bounded(const char *filesystem)
     assert_int_equal(umount2("/tmp", MNT_DETACH), 0);
 }
 
-static void the_user_owns_mapped_code(void **state)
+static void the_user_owns_mapped_code(void **)
 {
-    (void)state;
     changes_are_private_and_bounded("tmpfs");
 }
 
-static void the_user_owns_code_that_cannot_be_mapped(void **state)
+static void the_user_owns_code_that_cannot_be_mapped(void **)
 {
-    (void)state;
     changes_are_private_and_bounded("ramfs");
 }
 

@@ -47,9 +47,8 @@ static void others_run(const char *format)
     OK(nft_apply(text, msg));
 }
 
-static void rules_that_others_change_come_back(void **state)
+static void rules_that_others_change_come_back(void **)
 {
-    (void)state;
     static const char *const texts[] = {
         "flush ruleset",
         "flush table inet TABLE",
@@ -74,9 +73,8 @@ static void rules_that_others_change_come_back(void **state)
     }
 }
 
-static void what_others_do_with_their_own_tables_is_theirs(void **state)
+static void what_others_do_with_their_own_tables_is_theirs(void **)
 {
-    (void)state;
     bool restored;
     cell_add(ID_A, WORLD "/32:4430/tcp");
     OK(egress_host_look(host, &restored, msg));
@@ -88,9 +86,8 @@ static void what_others_do_with_their_own_tables_is_theirs(void **state)
 }
 
 /* As when somebody loads the rules of thousands of services. */
-static void more_than_the_kernel_can_tell_is_no_alarm(void **state)
+static void more_than_the_kernel_can_tell_is_no_alarm(void **)
 {
-    (void)state;
     const int few = 1; /* Linux takes the least that there is */
     bool restored;
     cell_add(ID_A, WORLD "/32:4430/tcp");
@@ -109,9 +106,8 @@ static void more_than_the_kernel_can_tell_is_no_alarm(void **state)
 }
 
 /* An agent whose netlink socket is not there, or came too late. */
-static void a_missing_table_is_seen_without_being_told(void **state)
+static void a_missing_table_is_seen_without_being_told(void **)
 {
-    (void)state;
     uint64_t refused;
     bool restored;
     egress_host_close(host);
@@ -124,9 +120,8 @@ static void a_missing_table_is_seen_without_being_told(void **state)
     REACHES(ID_A, WORLD, PORT);
 }
 
-static void a_network_is_made_and_removed_though_the_rules_are_gone(void **state)
+static void a_network_is_made_and_removed_though_the_rules_are_gone(void **)
 {
-    (void)state;
     cell_add(ID_A, WORLD "/32:4430/tcp");
     OK(nft_apply("flush ruleset", msg));
     cell_add(ID_B, WORLD "/32:4431/tcp");
@@ -147,9 +142,8 @@ static bool hears(int sink)
 }
 
 /* An agent without memory cannot make the rules; the next look can. */
-static void nothing_passes_while_the_rules_cannot_be_made(void **state)
+static void nothing_passes_while_the_rules_cannot_be_made(void **)
 {
-    (void)state;
     bool restored;
     int sink = listen_in(world_ns, SOCK_DGRAM, WORLD, PORT);
     int other = listen_in(world_ns, SOCK_DGRAM, WORLD, PORT_OTHER);
@@ -192,9 +186,8 @@ static int cell_listens(const char *id)
     return fd;
 }
 
-static void connections_that_began_without_rules_end_with_them(void **state)
+static void connections_that_began_without_rules_end_with_them(void **)
 {
-    (void)state;
     bool restored;
     int allowed = listeners[0];
     int refused = listeners[1];
@@ -227,9 +220,8 @@ static void range_set(const char *range)
     OK(egress_host_adopt(host, msg));
 }
 
-static void cells_of_a_former_range_keep_their_rules(void **state)
+static void cells_of_a_former_range_keep_their_rules(void **)
 {
-    (void)state;
     cell_add(ID_A, WORLD "/32:4430/tcp");
     range_set("100.66.0.0/24");
     REFUSED(ID_A, WORLD, PORT_OTHER);
@@ -250,9 +242,8 @@ static size_t chains(void)
     return count;
 }
 
-static void a_cell_of_a_former_range_leaves_nothing(void **state)
+static void a_cell_of_a_former_range_leaves_nothing(void **)
 {
-    (void)state;
     cell_add(ID_A, WORLD "/32:4430/tcp");
     struct dial open = dial_from(ID_A, SOCK_STREAM, WORLD, PORT);
     assert_int_equal(open.error, 0);
@@ -265,9 +256,8 @@ static void a_cell_of_a_former_range_leaves_nothing(void **state)
     (void)close(open.fd);
 }
 
-static void cells_of_different_ranges_do_not_reach_each_other(void **state)
+static void cells_of_different_ranges_do_not_reach_each_other(void **)
 {
-    (void)state;
     setting("/proc/sys/net/ipv6/conf/all/forwarding", "1");
     cell_add(ID_A, "[::]/0:1-65535/tcp");
     struct egress_place place;
@@ -288,9 +278,8 @@ static void cells_of_different_ranges_do_not_reach_each_other(void **state)
     REACHES(ID_B, WORLD6, PORT);
 }
 
-static void a_cell_whose_rules_are_lost_reaches_nothing(void **state)
+static void a_cell_whose_rules_are_lost_reaches_nothing(void **)
 {
-    (void)state;
     char path[128];
     cell_add(ID_A, WORLD "/32:4430/tcp");
     (void)snprintf(path, sizeof path, "%s/netns/%s.nft", folder, ID_A);
@@ -299,9 +288,8 @@ static void a_cell_whose_rules_are_lost_reaches_nothing(void **state)
     REFUSED(ID_A, WORLD, PORT);
 }
 
-static void the_next_agent_goes_on_with_what_is_there(void **state)
+static void the_next_agent_goes_on_with_what_is_there(void **)
 {
-    (void)state;
     cell_add(ID_A, WORLD "/32:4430/tcp");
     egress_host_end(host); /* it has an instance: nothing happens */
     egress_host_close(host);
@@ -316,9 +304,8 @@ static void the_next_agent_goes_on_with_what_is_there(void **state)
     REACHES(ID_A, WORLD, PORT);
 }
 
-static void a_former_agent_s_table_goes_with_the_next_one(void **state)
+static void a_former_agent_s_table_goes_with_the_next_one(void **)
 {
-    (void)state;
     cell_add(ID_A, WORLD "/32:4430/tcp");
     OK(egress_host_remove(host, ID_A, msg));
     egress_host_close(host);
@@ -328,9 +315,8 @@ static void a_former_agent_s_table_goes_with_the_next_one(void **state)
 }
 
 /* Programs go on with what they have read, and cells have the file itself. */
-static void running_cells_follow_the_resolver(void **state)
+static void running_cells_follow_the_resolver(void **)
 {
-    (void)state;
     char path[128];
     struct stat before;
     struct stat after;

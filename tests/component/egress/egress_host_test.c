@@ -12,9 +12,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-static void what_a_rule_allows_is_reached_and_nothing_else(void **state)
+static void what_a_rule_allows_is_reached_and_nothing_else(void **)
 {
-    (void)state;
     cell_add(ID_A, WORLD "/32:4430/tcp");
     REACHES(ID_A, WORLD, PORT);
     REFUSED(ID_A, WORLD, PORT_OTHER);
@@ -28,17 +27,15 @@ static void what_a_rule_allows_is_reached_and_nothing_else(void **state)
     assert_false(restored);
 }
 
-static void metadata_is_refused_whatever_the_rules_say(void **state)
+static void metadata_is_refused_whatever_the_rules_say(void **)
 {
-    (void)state;
     cell_add(ID_A, "0.0.0.0/0:1-65535/tcp");
     REACHES(ID_A, "203.0.113.5", PORT);
     REFUSED(ID_A, "169.254.169.254", PORT);
 }
 
-static void the_agent_s_own_addresses_are_refused(void **state)
+static void the_agent_s_own_addresses_are_refused(void **)
 {
-    (void)state;
     (void)listen_in(-1, SOCK_STREAM, "0.0.0.0", PORT);
     cell_add(ID_A, "0.0.0.0/0:1-65535/tcp");
     struct egress_place place;
@@ -50,9 +47,8 @@ static void the_agent_s_own_addresses_are_refused(void **state)
     REFUSED(ID_A, gateway, PORT);
 }
 
-static void schedulers_are_refused_from_the_moment_they_are_known(void **state)
+static void schedulers_are_refused_from_the_moment_they_are_known(void **)
 {
-    (void)state;
     char known[] = "203.0.113.5:7400";
     char *addresses[] = {known};
     cell_add(ID_A, "0.0.0.0/0:1-65535/tcp");
@@ -64,9 +60,8 @@ static void schedulers_are_refused_from_the_moment_they_are_known(void **state)
     REACHES(ID_A, WORLD, PORT);
 }
 
-static void other_cells_are_refused(void **state)
+static void other_cells_are_refused(void **)
 {
-    (void)state;
     cell_add(ID_A, "0.0.0.0/0:1-65535/tcp");
     cell_add(ID_B, "0.0.0.0/0:1-65535/tcp");
     struct egress_place place;
@@ -81,9 +76,8 @@ static void other_cells_are_refused(void **state)
     REFUSED(ID_A, other, PORT);
 }
 
-static void nothing_comes_in(void **state)
+static void nothing_comes_in(void **)
 {
-    (void)state;
     cell_add(ID_A, WORLD "/32:4430/tcp");
     struct egress_place place;
     char cell[IP_RANGE_BYTES];
@@ -95,9 +89,8 @@ static void nothing_comes_in(void **state)
     assert_int_equal(d.error, EPERM);
 }
 
-static void one_connection_more_than_allowed_is_refused(void **state)
+static void one_connection_more_than_allowed_is_refused(void **)
 {
-    (void)state;
     network.connections = 3;
     cell_add(ID_A, WORLD "/32:4430/tcp");
     struct dial open[3];
@@ -114,9 +107,8 @@ static void one_connection_more_than_allowed_is_refused(void **state)
     REACHES(ID_A, WORLD, PORT);
 }
 
-static void open_connections_are_forgotten_with_their_network(void **state)
+static void open_connections_are_forgotten_with_their_network(void **)
 {
-    (void)state;
     setting("/proc/sys/net/ipv6/conf/all/forwarding", "1");
     cell_add(ID_A, WORLD "/32:4430/tcp");
     cell_add(ID_B, "[" WORLD6 "]/128:4430/tcp");
@@ -139,9 +131,8 @@ static void open_connections_are_forgotten_with_their_network(void **state)
     }
 }
 
-static void bandwidth_beyond_the_limit_is_dropped(void **state)
+static void bandwidth_beyond_the_limit_is_dropped(void **)
 {
-    (void)state;
     network.bandwidth = CONFIG_BANDWIDTH_MIN;
     cell_add(ID_A, WORLD "/32:4430/udp");
     int sink = listen_in(world_ns, SOCK_DGRAM, WORLD, PORT);
@@ -176,9 +167,8 @@ static void bandwidth_beyond_the_limit_is_dropped(void **state)
     assert_true(come * sizeof packet <= 2 * EGRESS_BURST_BYTES_MIN);
 }
 
-static void names_are_asked_of_the_resolver_alone(void **state)
+static void names_are_asked_of_the_resolver_alone(void **)
 {
-    (void)state;
     resolver_set(WORLD);
     int asked = listen_in(world_ns, SOCK_DGRAM, "0.0.0.0", DNS);
     (void)listen_in(world_ns, SOCK_STREAM, "0.0.0.0", DNS);
@@ -187,9 +177,8 @@ static void names_are_asked_of_the_resolver_alone(void **state)
 }
 
 /* As clouds have them, beside a metadata service at the same address. */
-static void a_link_local_resolver_is_asked_at_the_range_s_first_address(void **state)
+static void a_link_local_resolver_is_asked_at_the_range_s_first_address(void **)
 {
-    (void)state;
     resolver_set("169.254.169.254");
     int asked = listen_in(world_ns, SOCK_DGRAM, "169.254.169.254", DNS);
     (void)listen_in(world_ns, SOCK_STREAM, "169.254.169.254", DNS);
@@ -200,9 +189,8 @@ static void a_link_local_resolver_is_asked_at_the_range_s_first_address(void **s
     REFUSED(ID_B, "169.254.169.254", PORT);
 }
 
-static void questions_are_no_connections(void **state)
+static void questions_are_no_connections(void **)
 {
-    (void)state;
     network.connections = 3;
     resolver_set(WORLD);
     int asked = listen_in(world_ns, SOCK_DGRAM, WORLD, DNS);
@@ -218,13 +206,11 @@ static void questions_are_no_connections(void **state)
 }
 
 /* As gVisor's stack could, which writes whole frames. */
-static struct status ask_as_another(void *arg, struct errmsg *msg)
+static struct status ask_as_another(void *, struct errmsg *)
 {
     const int yes = 1;
     struct sockaddr_storage another;
     struct sockaddr_storage resolver;
-    (void)arg;
-    (void)msg;
     socklen_t size = address_make(&(struct dial){.address = "203.0.113.9"}, &another);
     (void)address_make(&(struct dial){.address = OWN, .port = DNS}, &resolver);
     int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
@@ -235,9 +221,8 @@ static struct status ask_as_another(void *arg, struct errmsg *msg)
     return status_ok();
 }
 
-static void a_resolver_here_is_asked_from_the_cell_s_own_address_alone(void **state)
+static void a_resolver_here_is_asked_from_the_cell_s_own_address_alone(void **)
 {
-    (void)state;
     resolver_set(OWN);
     int asked = listen_in(-1, SOCK_DGRAM, "0.0.0.0", DNS);
     cell_add(ID_A, "10.0.0.0/8:443/tcp");
@@ -253,9 +238,8 @@ static void a_resolver_here_is_asked_from_the_cell_s_own_address_alone(void **st
     (void)close(d.fd);
 }
 
-static void ipv6_needs_a_node_that_forwards_it(void **state)
+static void ipv6_needs_a_node_that_forwards_it(void **)
 {
-    (void)state;
     char rule[] = "[fd00:77::2]/128:4430/tcp";
     char *rules[] = {rule};
     struct status s = egress_host_add(
@@ -269,9 +253,8 @@ static void ipv6_needs_a_node_that_forwards_it(void **state)
     assert_int_equal(connects(ID_A, "fd00:77::1", PORT), ENETUNREACH); /* the agent's own */
 }
 
-static void a_used_up_range_is_said_and_leaves_nothing(void **state)
+static void a_used_up_range_is_said_and_leaves_nothing(void **)
 {
-    (void)state;
     OK(network_range_parse("100.64.0.0/30", false, &network.range, msg));
     char rule[] = WORLD "/32:4430/tcp";
     char *rules[] = {rule};
@@ -291,9 +274,8 @@ static void a_used_up_range_is_said_and_leaves_nothing(void **state)
     REACHES(ID_B, WORLD, PORT);
 }
 
-static void the_machine_forwards_for_cells_alone(void **state)
+static void the_machine_forwards_for_cells_alone(void **)
 {
-    (void)state;
     assert_int_equal(forwarding(), '0');
     cell_add(ID_A, WORLD "/32:4430/tcp");
     assert_int_equal(forwarding(), '1');
@@ -303,11 +285,10 @@ static void the_machine_forwards_for_cells_alone(void **state)
     assert_nothing_left();
 }
 
-static struct status other_fill(void *arg, struct errmsg *msg)
+static struct status other_fill(void *, struct errmsg *msg)
 {
     struct rtnl *r;
     struct ip_range gateway = range("198.19.0.1");
-    (void)arg;
     TRY(rtnl_open(&r, msg));
     address_add(r, "eth0", OTHER, 24);
     struct status s = rtnl_link_up(r, "eth0", msg);
@@ -359,9 +340,8 @@ static void assert_comes_from(int sink, const char *address)
 }
 
 /* As when Docker starts after the agent: it sets ip_forward, and nobody takes it back. */
-static void others_are_forwarded_once_somebody_wants_it(void **state)
+static void others_are_forwarded_once_somebody_wants_it(void **)
 {
-    (void)state;
     uint64_t refused;
     bool restored;
     int sink = listen_in(world_ns, SOCK_DGRAM, WORLD, PORT);
@@ -384,18 +364,16 @@ static void others_are_forwarded_once_somebody_wants_it(void **state)
     (void)close(other);
 }
 
-static void a_dead_agent_s_networks_are_cleared(void **state)
+static void a_dead_agent_s_networks_are_cleared(void **)
 {
-    (void)state;
     cell_add(ID_A, WORLD "/32:4430/tcp");
     cell_add(ID_B, WORLD "/32:4430/tcp");
     OK(egress_host_clear(folder, msg));
     assert_nothing_left();
 }
 
-static void the_probe_leaves_nothing(void **state)
+static void the_probe_leaves_nothing(void **)
 {
-    (void)state;
     OK(egress_host_probe(host, msg));
     assert_nothing_left();
 }

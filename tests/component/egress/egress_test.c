@@ -31,9 +31,8 @@ static struct egress *egress;
 static unsigned waited; /* networks that were made */
 static bool closed;
 
-static void on_made(void *data, struct status s, const char *message)
+static void on_made(void *, struct status s, const char *message)
 {
-    (void)data;
     if (!status_is_ok(s)) {
         fail_msg("%s", message);
     }
@@ -65,17 +64,15 @@ static void made_await(unsigned count)
     }
 }
 
-static void on_closed(void *data)
+static void on_closed(void *)
 {
-    (void)data;
     closed = true;
 }
 
 /* Before libuv has threads: they are on this machine too. */
-static int machine_open(void **state)
+static int machine_open(void **)
 {
     struct errmsg msg = {};
-    (void)state;
     (void)snprintf(folder, sizeof folder, "/tmp/skep-egress.XXXXXX");
     assert_non_null(mkdtemp(folder));
     assert_int_equal(unshare(CLONE_NEWNET | CLONE_NEWNS), 0);
@@ -96,10 +93,9 @@ static void assert_no_table(void)
 }
 
 /* What was asked for is done before the end, so that nothing is left. */
-static int machine_close(void **state)
+static int machine_close(void **)
 {
     char path[128];
-    (void)state;
     egress_close(egress, on_closed, NULL);
     while (!closed) {
         (void)uv_run(&loop, UV_RUN_ONCE);
@@ -117,17 +113,14 @@ static int machine_close(void **state)
     return 0;
 }
 
-static bool nobody_lives(void *arg, struct id128 id)
+static bool nobody_lives(void *, struct id128)
 {
-    (void)arg;
-    (void)id;
     return false;
 }
 
 /* Their files are there, and nothing else is. */
-static void instances_before_a_reboot_bring_no_table(void **state)
+static void instances_before_a_reboot_bring_no_table(void **)
 {
-    (void)state;
     char id[ID_STRING_BYTES];
     char path[128];
     id_format(instance(0), INSTANCE_PREFIX, id);
@@ -143,9 +136,8 @@ static void instances_before_a_reboot_bring_no_table(void **state)
     assert_no_table();
 }
 
-static void a_network_is_made_while_others_are_removed(void **state)
+static void a_network_is_made_while_others_are_removed(void **)
 {
-    (void)state;
     for (unsigned i = 0; i < CELLS; i++) {
         add(i);
     }
@@ -159,16 +151,14 @@ static void a_network_is_made_while_others_are_removed(void **state)
     egress_remove(egress, instance(CELLS));
 }
 
-static void a_network_that_is_still_made_is_removed_after_that(void **state)
+static void a_network_that_is_still_made_is_removed_after_that(void **)
 {
-    (void)state;
     add(CELLS + 1);
     egress_remove(egress, instance(CELLS + 1));
 }
 
-static void networks_leave_nothing(void **state)
+static void networks_leave_nothing(void **)
 {
-    (void)state;
     unsigned before = waited;
     for (unsigned i = 0; i < cycles; i++) {
         add(CYCLE_FIRST + i);
@@ -207,9 +197,8 @@ static void much_later(void)
     assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);
 }
 
-static void a_scheduler_without_an_address_is_looked_up_again(void **state)
+static void a_scheduler_without_an_address_is_looked_up_again(void **)
 {
-    (void)state;
     char path[] = "/tmp/skep-hosts.XXXXXX";
     const char *const names[] = {"later.test:7400", "198.51.100.9:7400"};
     add(CELLS + 2);
@@ -247,16 +236,14 @@ static void a_scheduler_without_an_address_is_looked_up_again(void **state)
     assert_int_equal(umount("/etc/hosts"), 0);
 }
 
-static void on_late(uv_timer_t *timer)
+static void on_late(uv_timer_t *)
 {
-    (void)timer;
     fail_msg("nobody has looked after the rules");
 }
 
 /* No heartbeat comes here. */
-static void rules_come_back_as_soon_as_somebody_changes_them(void **state)
+static void rules_come_back_as_soon_as_somebody_changes_them(void **)
 {
-    (void)state;
     unsigned before = waited;
     uint64_t restored = egress_stats(egress).restored;
     assert_int_equal(restored, 0); /* after all that was made and removed here */
@@ -281,9 +268,8 @@ static void rules_come_back_as_soon_as_somebody_changes_them(void **state)
 }
 
 /* The loop hears of the lookup only when all is to end: nothing may be put behind the end. */
-static void a_lookup_may_be_under_way_at_the_end(void **state)
+static void a_lookup_may_be_under_way_at_the_end(void **)
 {
-    (void)state;
     const char *const names[] = {"other.test:7400"};
     char path[] = "/tmp/skep-hosts.XXXXXX"; /* mkstemp fills it */
     int fd = mkstemp(path);
@@ -301,16 +287,13 @@ static void a_lookup_may_be_under_way_at_the_end(void **state)
     assert_int_not_equal(egress_stats(egress).open, 0); /* The lookup's result is not in yet. */
 }
 
-static bool everybody_lives(void *arg, struct id128 id)
+static bool everybody_lives(void *, struct id128)
 {
-    (void)arg;
-    (void)id;
     return true;
 }
 
-static void a_failed_probe_is_repeated_and_schedulers_stay_protected(void **state)
+static void a_failed_probe_is_repeated_and_schedulers_stay_protected(void **)
 {
-    (void)state;
     enum { NOBODY = 65534 };
     const char *const names[] = {"198.51.100.78:7400"};
     const char *why;
@@ -333,9 +316,8 @@ static void a_failed_probe_is_repeated_and_schedulers_stay_protected(void **stat
 }
 
 /* The test ends with the next agent. */
-static void where_egress_is_turned_off_running_instances_keep_their_rules(void **state)
+static void where_egress_is_turned_off_running_instances_keep_their_rules(void **)
 {
-    (void)state;
     struct errmsg msg = {};
     const char *const names[] = {"198.51.100.77:7400"};
     unsigned before = waited;
@@ -356,9 +338,8 @@ static void where_egress_is_turned_off_running_instances_keep_their_rules(void *
     egress_remove(egress, instance(CELLS + 4));
 }
 
-static void instances_that_end_while_rules_come_back_leave_none(void **state)
+static void instances_that_end_while_rules_come_back_leave_none(void **)
 {
-    (void)state;
     unsigned before = waited;
     for (unsigned i = 0; i < CELLS; i++) {
         add(2 * CYCLE_FIRST + i);

@@ -40,11 +40,10 @@ socklen_t address_make(const struct dial *d, struct sockaddr_storage *out)
     return sizeof *four;
 }
 
-struct status dial_run(void *arg, struct errmsg *msg)
+struct status dial_run(void *arg, struct errmsg *)
 {
     struct dial *d = arg;
     struct sockaddr_storage address;
-    (void)msg;
     socklen_t size = address_make(d, &address);
     d->error = 0;
     d->fd = socket(address.ss_family, d->type | SOCK_CLOEXEC, 0);
@@ -127,10 +126,9 @@ void address_add(struct rtnl *r, const char *link, const char *address, uint8_t 
     OK(rtnl_address_add(r, link, &a, msg));
 }
 
-static struct status world_make(void *arg, struct errmsg *msg)
+static struct status world_make(void *, struct errmsg *msg)
 {
     struct rtnl *r;
-    (void)arg;
     TRY(rtnl_open(&r, msg));
     address_add(r, "eth0", WORLD, 24);
     address_add(r, "eth0", "169.254.169.254", 32);
@@ -174,9 +172,8 @@ void host_open(void)
     changes.fd = fd;
 }
 
-int machine_open(void **state)
+int machine_open(void **)
 {
-    (void)state;
     char path[128];
     struct rtnl *r;
     struct ip_range gateway = range(WORLD);
@@ -250,9 +247,8 @@ void assert_nothing_left(void)
     assert_int_equal(setting_of(FORWARD), '0');
 }
 
-int machine_close(void **state)
+int machine_close(void **)
 {
-    (void)state;
     char path[128];
     OK(egress_host_remove(host, ID_A, msg));
     OK(egress_host_remove(host, ID_B, msg));

@@ -78,9 +78,8 @@ static void script_run(struct harness *h)
     expect_success(h);
 }
 
-static void an_entry_point_prepares_files_and_drops_root(void **state)
+static void an_entry_point_prepares_files_and_drops_root(void **)
 {
-    (void)state;
     struct harness h;
     script_open(&h, "grep 'CapEff:.00000000000000fb' /proc/self/status; test $PWD = /new/start;"
                     "grep localhost /etc/hosts; grep hive /etc/hosts; chown 33 .;" AS_33
@@ -94,9 +93,8 @@ static void an_entry_point_prepares_files_and_drops_root(void **state)
     harness_close(&h);
 }
 
-static void another_user_has_its_groups_and_no_capabilities(void **state)
+static void another_user_has_its_groups_and_no_capabilities(void **)
 {
-    (void)state;
     struct harness h;
     script_open(&h, "test \"$(id -u) $(id -G)\" = '33 34 35'; : >/home/a; : >/data/a; test ! -w /;"
                     "grep 'CapPrm:.0000000000000000' /proc/self/status");
@@ -110,9 +108,8 @@ static void another_user_has_its_groups_and_no_capabilities(void **state)
     harness_close(&h);
 }
 
-static void tmp_and_the_root_share_one_size(void **state)
+static void tmp_and_the_root_share_one_size(void **)
 {
-    (void)state;
     struct harness h;
     script_open(&h,
                 "dd if=/dev/zero of=/a bs=1M count=5; ! dd if=/dev/zero of=/tmp/a bs=1M count=5");
@@ -121,9 +118,8 @@ static void tmp_and_the_root_share_one_size(void **state)
     harness_close(&h);
 }
 
-static void user_0_is_not_the_hosts_root_in_a_volume(void **state)
+static void user_0_is_not_the_hosts_root_in_a_volume(void **)
 {
-    (void)state;
     struct harness h;
     script_open(&h, "cd /data; : >a; : >b; : >c; chown 33 b; chown 4321 c; chmod 4755 a || :;"
                     "chmod 4750 /home/file; chmod 2750 /home; test -u /home/file; test -g /home;"
@@ -137,9 +133,8 @@ static void user_0_is_not_the_hosts_root_in_a_volume(void **state)
 }
 
 /* ramfs has no ID-mapped mounts, like NFS. */
-static void a_volume_without_id_mapping_selects_user_1000(void **state)
+static void a_volume_without_id_mapping_selects_user_1000(void **)
 {
-    (void)state;
     struct harness h;
     script_open(&h, ": >/data/a; ! chown 0 /data/a");
     volume_add(&h);
@@ -150,9 +145,8 @@ static void a_volume_without_id_mapping_selects_user_1000(void **state)
     harness_close(&h);
 }
 
-static void links_and_devices_of_the_image_do_not_reach_the_host(void **state)
+static void links_and_devices_of_the_image_do_not_reach_the_host(void **)
 {
-    (void)state;
     for (uint32_t park = 0; park < 2; park++) {
         struct harness h;
         script_open(&h, "grep hive /etc/hosts; test $(head -qc 1 /zero /home/zero | wc -c) = 0");
@@ -166,9 +160,8 @@ static void links_and_devices_of_the_image_do_not_reach_the_host(void **state)
     }
 }
 
-static void a_snapshot_has_the_files_and_the_user(void **state)
+static void a_snapshot_has_the_files_and_the_user(void **)
 {
-    (void)state;
     static const char script[] =
         "echo kept >/kept; rm /home/file; echo open >/tmp/a; exec 5</tmp/a; rm /tmp/a; exec " AS_33
         "sh -exc 'echo $((6 * 7)) parked; read x <&3; grep kept /kept; grep open <&5;"
@@ -202,9 +195,8 @@ static void a_snapshot_has_the_files_and_the_user(void **state)
     (void)close(files.memory_fd);
 }
 
-static void the_preloaded_library_keeps_other_programs_working(void **state)
+static void the_preloaded_library_keeps_other_programs_working(void **)
 {
-    (void)state;
     struct harness h;
     script_open(&h, "ls -l /home; grep -q libm.so /proc/self/maps;"
                     "LD_PRELOAD=${LD_PRELOAD#libm.so.6} ASAN_OPTIONS=detect_leaks=0 /sanitized");
@@ -228,9 +220,8 @@ static void oom_score_await(const struct harness *h, int score)
     assert_int_equal(send(h->channel_fd, "\n", 1, MSG_NOSIGNAL), 1);
 }
 
-static void a_workstation_above_its_limit_is_the_first_that_the_node_kills(void **state)
+static void a_workstation_above_its_limit_is_the_first_that_the_node_kills(void **)
 {
-    (void)state;
     struct harness h;
     script_open(&h, "dd if=/dev/zero bs=140M count=1 | sh -c 'read x <&3'; read x <&3");
     h.spec.workstation = 1;

@@ -109,17 +109,15 @@ static void expect_end(const char *message, const char *check)
     harness_close(&h);
 }
 
-static void a_read_only_root_shows_the_whole_stack(void **state)
+static void a_read_only_root_shows_the_whole_stack(void **)
 {
-    (void)state;
     stack_open(FAILS "grep top /etc/motd; grep base /new/file; test ! -e /etc/gone; test ! -e /old;"
                      "fails ': >/new/file'");
     expect_end("exit code 0", "grep -q base base/etc/motd");
 }
 
-static void a_layer_gets_only_what_the_step_wrote(void **state)
+static void a_layer_gets_only_what_the_step_wrote(void **)
 {
-    (void)state;
     struct secret_set set = {};
     int secrets;
     step_open(FAILS
@@ -148,9 +146,8 @@ static void a_layer_gets_only_what_the_step_wrote(void **state)
     assert_int_equal(close(secrets), 0);
 }
 
-static void a_step_locks_its_cache_until_it_ends(void **state)
+static void a_step_locks_its_cache_until_it_ends(void **)
 {
-    (void)state;
     step_open(": >/a/file; test -e /b/file; trap exit TERM; echo ready; sleep 100 & wait");
     mount_add(CELL_STEP_CACHE, host_path("cache/apt"), "/a");
     mount_add(CELL_STEP_CACHE, host_path("cache/apt"), "/b");
@@ -166,9 +163,8 @@ static void a_step_locks_its_cache_until_it_ends(void **state)
     assert_int_equal(close(lock), 0);
 }
 
-static void a_cache_in_use_is_replaced_by_an_empty_directory(void **state)
+static void a_cache_in_use_is_replaced_by_an_empty_directory(void **)
 {
-    (void)state;
     step_open("test ! -e /a/old; : >/a/new; test $(stat -c %a:%u:%g /a) = 750:33:34");
     mount_add(CELL_STEP_CACHE, host_path("cache/apt"), "/a");
     on_host("mkdir cache/apt; : >cache/apt/old; : >cache/.apt");
@@ -178,16 +174,14 @@ static void a_cache_in_use_is_replaced_by_an_empty_directory(void **state)
     assert_int_equal(close(lock), 0);
 }
 
-static void a_step_without_mounts_sees_the_files_of_its_image(void **state)
+static void a_step_without_mounts_sees_the_files_of_its_image(void **)
 {
-    (void)state;
     step_open("grep base /etc/hostname; test ! -e /etc/hosts; mkdir /tmp /opt /app");
     expect_end("exit code 0", "test \"" LAYER "\" = 'app:755 opt:755 tmp:755'");
 }
 
-static void a_step_may_have_no_image(void **state)
+static void a_step_may_have_no_image(void **)
 {
-    (void)state;
     step_open("");
     h.spec.root[0] = '\0';
     h.spec.root_layers_count = 0;
@@ -197,9 +191,8 @@ static void a_step_may_have_no_image(void **state)
     expect_end("exit code 0", "test -z \"" LAYER "\"");
 }
 
-static void a_mount_that_cannot_work_is_named(void **state)
+static void a_mount_that_cannot_work_is_named(void **)
 {
-    (void)state;
     static const char *const rows[][3] = {
         {"/etc/gone", "/a", "mount /a: its source /etc/gone does not exist"},
         {"/etc", "/self", "mount /self: it would cover /"},

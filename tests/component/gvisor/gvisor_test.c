@@ -65,9 +65,8 @@ static void open_program(struct harness *h, const char *program, const char *arg
     h->args[0] = strdup(program);
 }
 
-static void the_kernel_inside_is_gvisors(void **state)
+static void the_kernel_inside_is_gvisors(void **)
 {
-    (void)state;
     NEEDS_RUNSC();
     struct harness h;
     open_program(&h, "/usr/bin/dmesg", "--notime");
@@ -77,9 +76,8 @@ static void the_kernel_inside_is_gvisors(void **state)
     harness_close(&h);
 }
 
-static void a_program_runs_and_its_output_is_in_the_log(void **state)
+static void a_program_runs_and_its_output_is_in_the_log(void **)
 {
-    (void)state;
     NEEDS_RUNSC();
     struct harness h;
     open_guest(&h, "hello", NULL);
@@ -93,9 +91,8 @@ static void a_program_runs_and_its_output_is_in_the_log(void **state)
     harness_close(&h);
 }
 
-static void it_runs_where_there_are_no_control_groups(void **state)
+static void it_runs_where_there_are_no_control_groups(void **)
 {
-    (void)state;
     NEEDS_RUNSC();
     struct harness h;
     open_guest(&h, "hello", NULL);
@@ -114,9 +111,8 @@ static void in_group(const struct harness *h, enum cgroup_controller of, const c
 }
 
 /* On machines that lack them no group could be made. */
-static void it_runs_without_control_groups_that_are_not_needed(void **state)
+static void it_runs_without_control_groups_that_are_not_needed(void **)
 {
-    (void)state;
     NEEDS_RUNSC();
     struct harness h;
     char path[CGROUP_MOUNT_BYTES_MAX + 256];
@@ -131,9 +127,8 @@ static void it_runs_without_control_groups_that_are_not_needed(void **state)
     harness_close(&h);
 }
 
-static void its_disks_are_limited_as_a_cells(void **state)
+static void its_disks_are_limited_as_a_cells(void **)
 {
-    (void)state;
     NEEDS_RUNSC();
     struct walls_question q = {
         .walls = WALL_BIT(CGROUP_IO), .cgroup = "skep-test-gvisor-io", .io_bps = 1 << 20};
@@ -158,9 +153,8 @@ static void its_disks_are_limited_as_a_cells(void **state)
     harness_close(&h);
 }
 
-static void the_exit_code_is_reported(void **state)
+static void the_exit_code_is_reported(void **)
 {
-    (void)state;
     NEEDS_RUNSC();
     struct harness h;
     open_guest(&h, "exit", "42");
@@ -170,9 +164,8 @@ static void the_exit_code_is_reported(void **state)
     harness_close(&h);
 }
 
-static void a_crash_is_reported_with_its_signal(void **state)
+static void a_crash_is_reported_with_its_signal(void **)
 {
-    (void)state;
     NEEDS_RUNSC();
     struct harness h;
     open_guest(&h, "segv", NULL);
@@ -183,9 +176,8 @@ static void a_crash_is_reported_with_its_signal(void **state)
     harness_close(&h);
 }
 
-static void the_environment_is_that_of_a_cell(void **state)
+static void the_environment_is_that_of_a_cell(void **)
 {
-    (void)state;
     NEEDS_RUNSC();
     struct harness h;
     open_guest(&h, "environment", NULL);
@@ -196,9 +188,8 @@ static void the_environment_is_that_of_a_cell(void **state)
     harness_close(&h);
 }
 
-static void what_a_sealed_log_says_is_on_no_disk(void **state)
+static void what_a_sealed_log_says_is_on_no_disk(void **)
 {
-    (void)state;
     NEEDS_RUNSC();
     static const struct logring_seal seal = {.key = "of this log", .note = "of the agent"};
     for (int sealed = 0; sealed < 2; sealed++) {
@@ -213,9 +204,8 @@ static void what_a_sealed_log_says_is_on_no_disk(void **state)
     }
 }
 
-static void the_environment_of_a_running_sandbox_is_on_no_disk(void **state)
+static void the_environment_of_a_running_sandbox_is_on_no_disk(void **)
 {
-    (void)state;
     NEEDS_RUNSC();
     struct harness h;
     open_guest(&h, "echo", NULL);
@@ -227,9 +217,8 @@ static void the_environment_of_a_running_sandbox_is_on_no_disk(void **state)
     harness_close(&h);
 }
 
-static void the_runner_holds_four_descriptors(void **state)
+static void the_runner_holds_four_descriptors(void **)
 {
-    (void)state;
     NEEDS_RUNSC();
     struct harness h;
     open_guest(&h, "fds", NULL);
@@ -241,9 +230,8 @@ static void the_runner_holds_four_descriptors(void **state)
     harness_close(&h);
 }
 
-static void the_memory_limit_ends_the_sandbox_and_is_named(void **state)
+static void the_memory_limit_ends_the_sandbox_and_is_named(void **)
 {
-    (void)state;
     NEEDS_RUNSC();
     struct harness h;
     open_guest(&h, "hog", NULL);
@@ -255,9 +243,8 @@ static void the_memory_limit_ends_the_sandbox_and_is_named(void **state)
 }
 
 /* Each process costs runsc several threads on the host. */
-static void processes_within_the_limit_all_run(void **state)
+static void processes_within_the_limit_all_run(void **)
 {
-    (void)state;
     NEEDS_RUNSC();
     struct harness h;
     open_guest(&h, "-c", "for i in $(seq 60); do sleep 600 & done; sleep 1; echo all started");
@@ -271,9 +258,8 @@ static void processes_within_the_limit_all_run(void **state)
     harness_close(&h);
 }
 
-static void tmp_is_full_at_its_size(void **state)
+static void tmp_is_full_at_its_size(void **)
 {
-    (void)state;
     NEEDS_RUNSC();
     struct harness h;
     open_guest(&h, "fill", "/tmp");
@@ -282,9 +268,8 @@ static void tmp_is_full_at_its_size(void **state)
     harness_close(&h);
 }
 
-static void the_hosts_loopback_is_not_reachable(void **state)
+static void the_hosts_loopback_is_not_reachable(void **)
 {
-    (void)state;
     NEEDS_RUNSC();
     struct harness h;
     open_guest(&h, "connect", "1");
@@ -293,9 +278,8 @@ static void the_hosts_loopback_is_not_reachable(void **state)
     harness_close(&h);
 }
 
-static void the_own_network_has_all_ports(void **state)
+static void the_own_network_has_all_ports(void **)
 {
-    (void)state;
     NEEDS_RUNSC();
     struct harness h;
     open_guest(&h, "ports", NULL);
@@ -315,9 +299,8 @@ static void echo(const struct harness *h, const char *text)
     assert_string_equal(back, text);
 }
 
-static void the_runner_channel_carries_packets(void **state)
+static void the_runner_channel_carries_packets(void **)
 {
-    (void)state;
     NEEDS_RUNSC();
     struct harness h;
     open_guest(&h, "echo", NULL);
@@ -378,9 +361,8 @@ static void restored_open(struct harness *h, const struct cell_restore *files)
     h->restore = files;
 }
 
-static void sandboxes_are_restored_from_the_memory_of_one(void **state)
+static void sandboxes_are_restored_from_the_memory_of_one(void **)
 {
-    (void)state;
     NEEDS_RUNSC();
     struct cell_restore files;
     files_open(&files);
@@ -401,9 +383,8 @@ static void sandboxes_are_restored_from_the_memory_of_one(void **state)
 }
 
 /* As one that waited for a start is. */
-static void a_restored_sandbox_is_stopped_under_another_name(void **state)
+static void a_restored_sandbox_is_stopped_under_another_name(void **)
 {
-    (void)state;
     NEEDS_RUNSC();
     struct cell_restore files;
     struct harness h;
@@ -427,9 +408,8 @@ static void a_restored_sandbox_is_stopped_under_another_name(void **state)
     files_close(&files);
 }
 
-static void a_damaged_memory_is_not_restored(void **state)
+static void a_damaged_memory_is_not_restored(void **)
 {
-    (void)state;
     NEEDS_RUNSC();
     struct cell_restore files;
     struct harness h;
@@ -443,9 +423,8 @@ static void a_damaged_memory_is_not_restored(void **state)
     files_close(&files);
 }
 
-static void what_is_no_sandbox_cannot_be_frozen(void **state)
+static void what_is_no_sandbox_cannot_be_frozen(void **)
 {
-    (void)state;
     NEEDS_RUNSC();
     struct cell_restore files;
     char said[256] = "";
@@ -455,9 +434,8 @@ static void what_is_no_sandbox_cannot_be_frozen(void **state)
     files_close(&files);
 }
 
-static void stop_asks_first(void **state)
+static void stop_asks_first(void **)
 {
-    (void)state;
     NEEDS_RUNSC();
     struct harness h;
     struct errmsg msg = {""};
@@ -474,9 +452,8 @@ static void stop_asks_first(void **state)
     harness_close(&h);
 }
 
-static void stop_becomes_force_after_its_time(void **state)
+static void stop_becomes_force_after_its_time(void **)
 {
-    (void)state;
     NEEDS_RUNSC();
     struct harness h;
     struct errmsg msg = {""};
@@ -492,9 +469,8 @@ static void stop_becomes_force_after_its_time(void **state)
     harness_close(&h);
 }
 
-static void a_kill_before_the_runner_began_ends_it(void **state)
+static void a_kill_before_the_runner_began_ends_it(void **)
 {
-    (void)state;
     NEEDS_RUNSC();
     struct harness h;
     struct errmsg msg = {""};
@@ -507,9 +483,8 @@ static void a_kill_before_the_runner_began_ends_it(void **state)
     harness_close(&h);
 }
 
-static void another_agent_adopts_it(void **state)
+static void another_agent_adopts_it(void **)
 {
-    (void)state;
     NEEDS_RUNSC();
     struct harness h;
     struct errmsg msg = {""};
@@ -527,9 +502,8 @@ static void another_agent_adopts_it(void **state)
 }
 
 /* The processes of its control group are all there is of a sandbox. */
-static void all_of_it_dies_with_skep_gvisor(void **state)
+static void all_of_it_dies_with_skep_gvisor(void **)
 {
-    (void)state;
     NEEDS_RUNSC();
     struct harness h;
     struct errmsg msg = {""};
@@ -553,9 +527,8 @@ static void all_of_it_dies_with_skep_gvisor(void **state)
     harness_close(&h);
 }
 
-static void a_program_that_is_not_there_is_named(void **state)
+static void a_program_that_is_not_there_is_named(void **)
 {
-    (void)state;
     NEEDS_RUNSC();
     struct harness h;
     open_program(&h, "/app/missing", "");
@@ -566,9 +539,8 @@ static void a_program_that_is_not_there_is_named(void **state)
     harness_close(&h);
 }
 
-static void runsc_itself_says_why_it_cannot(void **state)
+static void runsc_itself_says_why_it_cannot(void **)
 {
-    (void)state;
     NEEDS_RUNSC();
     struct harness h;
     open_under(&h, "unheard-of", "hello", NULL);
@@ -580,9 +552,8 @@ static void runsc_itself_says_why_it_cannot(void **state)
 }
 
 /* The image has a link where a mount point would go: following it would write onto the machine. */
-static void a_mount_point_behind_a_link_is_refused(void **state)
+static void a_mount_point_behind_a_link_is_refused(void **)
 {
-    (void)state;
     NEEDS_RUNSC();
     struct harness h;
     open_guest(&h, "hello", NULL);
@@ -616,18 +587,16 @@ static void probe(const char *runsc, const char *platform, char *out, size_t siz
     harness_close(&h);
 }
 
-static void the_probe_finds_a_platform(void **state)
+static void the_probe_finds_a_platform(void **)
 {
-    (void)state;
     NEEDS_RUNSC();
     char text[512];
     probe(RUNSC, "auto", text, sizeof text);
     assert_memory_equal(text, "ok ", 3);
 }
 
-static void the_probe_says_why_there_is_none(void **state)
+static void the_probe_says_why_there_is_none(void **)
 {
-    (void)state;
     NEEDS_RUNSC();
     char text[512];
     probe("/bin/false", "ptrace", text, sizeof text);

@@ -109,9 +109,8 @@ static void on_paced_gone(struct http_request *r)
     on_gone(NULL, r);
 }
 
-static void on_drained(struct http_request *r)
+static void on_drained(struct http_request *)
 {
-    (void)r;
 }
 
 static void paced(struct http_request *r)
@@ -188,9 +187,8 @@ static const struct {
     {"/stats", stats},     {"/ten", echo},        {"/paced", paced},
 };
 
-static void on_head(void *data, struct http_request *r)
+static void on_head(void *, struct http_request *r)
 {
-    (void)data;
     if (strcmp(r->path, "/denied") == 0) {
         answer_text(r, 401, "denied");
     } else if (strcmp(r->path, "/ten") == 0) {
@@ -198,9 +196,8 @@ static void on_head(void *data, struct http_request *r)
     }
 }
 
-static void on_request(void *data, struct http_request *r)
+static void on_request(void *, struct http_request *r)
 {
-    (void)data;
     for (size_t i = 0; i < sizeof routes / sizeof routes[0]; i++) {
         if (strcmp(r->path, routes[i].path) == 0) {
             routes[i].serve(r);
@@ -210,10 +207,9 @@ static void on_request(void *data, struct http_request *r)
     answer_text(r, 404, "no such path");
 }
 
-static void on_gone(void *data, struct http_request *r)
+static void on_gone(void *, struct http_request *r)
 {
     struct kept *kept = r->data;
-    (void)data;
     for (size_t i = 0; kept != NULL; i++) {
         CHECK(i < kept->count);
         if (kept->requests[i] == r) {
@@ -223,18 +219,15 @@ static void on_gone(void *data, struct http_request *r)
     }
 }
 
-static const char *refusal_format(void *data, const struct http_refusal *refusal,
-                                  struct buffer *body)
+static const char *refusal_format(void *, const struct http_refusal *refusal, struct buffer *body)
 {
-    (void)data;
     CHECK(status_is_ok(buffer_printf(body, "{\"cause\":\"%s\",\"detail\":\"%s\"}",
                                      http_cause_name(refusal->cause), refusal->text)));
     return "application/problem+json";
 }
 
-static void on_stopped(void *data)
+static void on_stopped(void *)
 {
-    (void)data;
     const struct http_stats *s = http_server_stats(server);
     CHECK(held.count == 0 && streams.count == 0);
     CHECK((s->connections | s->half_open | s->requests | s->streams | s->bodies_bytes |
@@ -242,10 +235,8 @@ static void on_stopped(void *data)
     uv_close((uv_handle_t *)&terminate, NULL);
 }
 
-static void on_terminate(uv_signal_t *handle, int number)
+static void on_terminate(uv_signal_t *, int)
 {
-    (void)handle;
-    (void)number;
     http_server_stop(server, on_stopped);
 }
 

@@ -31,17 +31,15 @@ static void reopen(const struct injector_config *config)
     assert_non_null(injector);
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     assert_int_equal(uv_loop_init(&loop), 0);
     reopen(&scheduler);
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     injector_close(injector);
     injector = NULL;
     (void)uv_run(&loop, UV_RUN_DEFAULT);
@@ -79,9 +77,8 @@ static void assert_refused(struct drill d, const char *message)
     }
 }
 
-static void a_refusal_names_the_key_and_the_file(void **state)
+static void a_refusal_names_the_key_and_the_file(void **)
 {
-    (void)state;
     struct injector_config config = scheduler;
     config.allow = 1 << FAULT_NET_CUT;
     reopen(&config);
@@ -98,9 +95,8 @@ static void a_refusal_names_the_key_and_the_file(void **state)
     assert_refused(order("disk.full", 1, 1), "disk.full applies only to schedulers");
 }
 
-static void bad_orders_are_refused(void **state)
+static void bad_orders_are_refused(void **)
 {
-    (void)state;
     assert_refused(order("process.pause", 1, FAULT_PAUSE_MS_MAX + 1),
                    "process.pause lasts between 1ms and 30s");
     assert_refused(order("net.cut", 1, DRILL_HELD_MS_MAX + 1),
@@ -117,9 +113,8 @@ static void bad_orders_are_refused(void **state)
                       "agent/NAME");
 }
 
-static void a_check_changes_nothing(void **state)
+static void a_check_changes_nothing(void **)
 {
-    (void)state;
     struct drill d = order("process.kill", 1, 0);
     d.check = true;
     assert_int_equal(take(d).state, DRILL_ABLE);
@@ -127,9 +122,8 @@ static void a_check_changes_nothing(void **state)
     assert_int_equal(status_of_step(1).state, DRILL_UNKNOWN);
 }
 
-static void a_fault_ends_by_itself_and_is_not_prolonged(void **state)
+static void a_fault_ends_by_itself_and_is_not_prolonged(void **)
 {
-    (void)state;
     assert_int_equal(take(order("disk.full", 1, 5)).state, DRILL_ACTIVE);
     assert_int_equal(take(order("disk.full", 1, DRILL_HOLD_MS_MAX)).state, DRILL_ACTIVE);
     assert_refused(order("disk.full", 2, 5), "disk.full of step 1 is still active");
@@ -140,9 +134,8 @@ static void a_fault_ends_by_itself_and_is_not_prolonged(void **state)
     assert_int_equal(disk_fault_free(1000), 1000);
 }
 
-static void a_stop_ends_the_faults_of_its_run(void **state)
+static void a_stop_ends_the_faults_of_its_run(void **)
 {
-    (void)state;
     (void)take(order("disk.full", 1, DRILL_HOLD_MS_MAX));
     while (disk_fault_free(1000) != 300) {
         (void)uv_run(&loop, UV_RUN_ONCE);
@@ -158,9 +151,8 @@ static void a_stop_ends_the_faults_of_its_run(void **state)
     assert_int_equal(disk_fault_free(1000), 1000);
 }
 
-static void the_oldest_step_is_forgotten(void **state)
+static void the_oldest_step_is_forgotten(void **)
 {
-    (void)state;
     for (uint32_t step = 1; step <= INJECTOR_STEPS_MAX + 1; step++) {
         assert_int_equal(take(order("process.pause", step, 1)).state, DRILL_ACTIVE);
         (void)uv_run(&loop, UV_RUN_DEFAULT);
@@ -170,14 +162,12 @@ static void the_oldest_step_is_forgotten(void **state)
     assert_int_equal(status_of_step(2).state, DRILL_ENDED);
 }
 
-static void on_child(int number)
+static void on_child(int)
 {
-    (void)number;
 }
 
-static void the_exit_of_a_child_does_not_end_a_pause(void **state)
+static void the_exit_of_a_child_does_not_end_a_pause(void **)
 {
-    (void)state;
     enum { HOLD_MS = 50 };
     struct sigevent event = {.sigev_notify = SIGEV_SIGNAL, .sigev_signo = SIGCHLD};
     const struct itimerspec often = {.it_interval.tv_nsec = 2000000, .it_value.tv_nsec = 2000000};
@@ -192,9 +182,8 @@ static void the_exit_of_a_child_does_not_end_a_pause(void **state)
     assert_true(status_of_step(1).count >= HOLD_MS);
 }
 
-static void a_cut_spares_users_gateways_and_exceptions(void **state)
+static void a_cut_spares_users_gateways_and_exceptions(void **)
 {
-    (void)state;
     static struct fault_order o;
     struct pair arg = {.key = "except", .value = "agent/n1, scheduler/s2"};
     struct drill d = order("net.cut", 1, 1);
@@ -217,9 +206,8 @@ static void cut_note(void *owner, bool is_cut)
     notes[strlen(notes)] = is_cut ? 'c' : 'e';
 }
 
-static void a_gateway_loses_its_clients_only_if_the_order_says_so(void **state)
+static void a_gateway_loses_its_clients_only_if_the_order_says_so(void **)
 {
-    (void)state;
     static char notes[8];
     reopen(&(struct injector_config){
         .allow = FAULT_SET_ALL, .data = "/nonexistent", .cut_clients = cut_note, .owner = notes});
@@ -251,9 +239,8 @@ static int allowed_by(const char *lines, struct errmsg *msg)
     return allow;
 }
 
-static void a_configuration_allows_only_what_it_names(void **state)
+static void a_configuration_allows_only_what_it_names(void **)
 {
-    (void)state;
     struct errmsg msg = {.text = ""};
     assert_int_equal(allowed_by("", &msg), 0);
     assert_int_equal(allowed_by("drill: {allow: []}\n", &msg), 0);

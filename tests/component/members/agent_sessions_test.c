@@ -78,9 +78,8 @@ static const char *beat_until(const char *id, const char *refusal)
     return text;
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     f = (struct server_fixture){.request = 0};
     first = second = (struct end){.opens = 0};
     server_fixture_open(
@@ -96,9 +95,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     for (struct end *const *e = (struct end *const[]){&first, &second, NULL}; *e != NULL; e++) {
         if ((*e)->hub != NULL) {
             end_close(*e);
@@ -109,9 +107,8 @@ static int teardown(void **state)
     return server_fixture_close(&f);
 }
 
-static void a_clone_is_refused_until_the_first_is_gone(void **state)
+static void a_clone_is_refused_until_the_first_is_gone(void **)
 {
-    (void)state;
     struct message m;
     agent_connect(&second, 2, 0);
     assert_non_null(strstr(beat_until("node_cloned/n1", ""), "two agents use the name n1"));
@@ -136,25 +133,22 @@ static bool beats_and_is_led(struct end *e)
 }
 
 /* The first connection stays open, as after the reboot of its machine. */
-static void a_silent_agent_loses_its_name(void **state)
+static void a_silent_agent_loses_its_name(void **)
 {
-    (void)state;
     agent_connect(&second, 2, 0);
     second.ignores = is_reply;
     RUN_UNTIL(&f.net, beats_and_is_led(&second));
     RUN_UNTIL(&f.net, first.closes > 0);
 }
 
-static void the_same_process_replaces_its_connection(void **state)
+static void the_same_process_replaces_its_connection(void **)
 {
-    (void)state;
     agent_connect(&second, 1, 0);
     RUN_UNTIL(&f.net, got(&second, MESSAGE_LEAD) && first.closes > 0);
 }
 
-static void an_agent_of_another_cluster_is_an_alert(void **state)
+static void an_agent_of_another_cluster_is_an_alert(void **)
 {
-    (void)state;
     struct message m;
     assert_non_null(server_fixture_last(&f, &first, MESSAGE_LEAD, &m));
     assert_int_equal(cluster_id_of(m.lead.cluster, m.lead.cluster_count).kind,
@@ -169,9 +163,8 @@ static bool is_no_reply(struct bytes message)
     return !is_reply(message);
 }
 
-static void an_agent_uploads_nothing_without_an_order(void **state)
+static void an_agent_uploads_nothing_without_an_order(void **)
 {
-    (void)state;
     const struct bytes data = bytes_of("layer", 5);
     struct digest digest;
     assert_true(status_is_ok(digest_of(&data, 1, &digest)));

@@ -24,14 +24,12 @@ static struct {
     char why[ERRMSG_BYTES_MAX];
 } backup;
 
-static void on_ready(void *data)
+static void on_ready(void *)
 {
-    (void)data;
 }
 
-static void on_made(void *data, const struct made *made)
+static void on_made(void *, const struct made *made)
 {
-    (void)data;
     backup.done = true;
     backup.code = made->status.code;
     (void)snprintf(backup.why, sizeof backup.why, "%s", made->why);
@@ -54,9 +52,8 @@ static void spawn_with_missing_input(void)
 }
 
 /* Leaves a backup that has pinned the state and has written nothing yet. */
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     fixture = (struct server_fixture){.request = 0};
     backup.done = false;
     memset(&stream, 0, sizeof stream);
@@ -75,9 +72,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     backup_stream_cancel(&stream);
     int failed = server_fixture_close(&fixture);
     test_certificate_close(&user);
@@ -92,17 +88,15 @@ static void backup_finish(void)
     RUN_UNTIL(&fixture.net, backup.done);
 }
 
-static void an_input_that_no_scheduler_has_is_left_out(void **state)
+static void an_input_that_no_scheduler_has_is_left_out(void **)
 {
-    (void)state;
     backup_finish();
     assert_int_equal(backup.code, STATUS_OK);
 }
 
 /* The invocation is queued in the pinned state, and nobody knows any more who had its input. */
-static void a_missing_input_whose_invocation_ended_meanwhile_fails_the_backup(void **state)
+static void a_missing_input_whose_invocation_ended_meanwhile_fails_the_backup(void **)
 {
-    (void)state;
     struct message answer;
     struct message cancel = {.type = MESSAGE_ADMIN,
                              .admin = {.action = "invocation.cancel", .name = invocation}};

@@ -32,21 +32,18 @@ void test_send(struct server *s, struct session *to,
                const struct message *m) __asm__("__wrap_session_send");
 struct core_time test_now(const struct server *s) __asm__("__wrap_server_now");
 
-struct core_time test_now(const struct server *s)
+struct core_time test_now(const struct server *)
 {
-    (void)s;
     return (struct core_time){.mono_us = f.requests * f.request_us};
 }
 
-bool test_decide(struct server *s)
+bool test_decide(struct server *)
 {
-    (void)s;
     return true;
 }
 
-void test_send(struct server *s, struct session *to, const struct message *m)
+void test_send(struct server *, struct session *to, const struct message *m)
 {
-    (void)s;
     assert_ptr_equal(to, &f.leader);
     assert_int_equal(m->request, REQUEST);
     assert_true(m->chunk_missing.pulled);
@@ -56,10 +53,8 @@ void test_send(struct server *s, struct session *to, const struct message *m)
     (void)snprintf(f.refusal.text, sizeof f.refusal.text, "%s", m->chunk_missing.refusal);
 }
 
-static bool admits(void *data, const struct identity *peer)
+static bool admits(void *, const struct identity *)
 {
-    (void)data;
-    (void)peer;
     return !f.admits_nobody;
 }
 
@@ -82,9 +77,8 @@ static struct status request_serve(struct lane *l)
     return lane_answer_write(l, STATUS_OK, LANE_WAIT_NONE, chunk, NULL);
 }
 
-static void serve(void *data, struct lane *l)
+static void serve(void *, struct lane *l)
 {
-    (void)data;
     struct status s = status_ok();
     f.lanes++;
     while (status_is_ok(s)) {
@@ -100,9 +94,8 @@ static void store_open(uint64_t chunks_max)
         &f.server.chunks, folder_path(&f.folder, "chunks", path), chunks_max * BYTES, NULL)));
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     f = (struct fixture){
         .absent = NONE,
         .damaged = NONE,
@@ -128,9 +121,8 @@ static int setup(void **state)
     return 0;
 }
 
-static void on_stopped(struct server *s)
+static void on_stopped(struct server *)
 {
-    (void)s;
     f.stopped = true;
 }
 
@@ -140,9 +132,8 @@ static void session_end(void)
     f.server.outbound[0].sessions[1] = NULL;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     f.server.closing = true;
     session_end();
     chunk_copier_stop(&f.server, on_stopped);
@@ -167,9 +158,8 @@ static void ask(void)
     assert_int_equal(chunk_store_bytes(f.server.chunks), (COUNT - f.missing_count) * BYTES);
 }
 
-static void announced_chunks_are_not_copied_again(void **state)
+static void announced_chunks_are_not_copied_again(void **)
 {
-    (void)state;
     assert_true(take(0));
     RUN_UNTIL(&f.net, chunk_copier_load(&f.server, CHUNK_COPY_AHEAD) == 0);
     assert_false(f.answered);
@@ -178,25 +168,22 @@ static void announced_chunks_are_not_copied_again(void **state)
     assert_int_equal(f.requests, COUNT);
 }
 
-static void quick_runs_add_lanes(void **state)
+static void quick_runs_add_lanes(void **)
 {
-    (void)state;
     ask();
     assert_true(f.lanes > 1);
 }
 
-static void a_slow_network_gets_one_lane(void **state)
+static void a_slow_network_gets_one_lane(void **)
 {
-    (void)state;
     f.request_us = 100 * 1000;
     ask();
     assert_int_equal(f.missing_count, 0);
     assert_int_equal(f.lanes, 1);
 }
 
-static void absent_and_damaged_chunks_stay_missing(void **state)
+static void absent_and_damaged_chunks_stay_missing(void **)
 {
-    (void)state;
     f.absent = 3;
     f.damaged = COUNT - 1;
     ask();
@@ -206,27 +193,24 @@ static void absent_and_damaged_chunks_stay_missing(void **state)
     assert_string_equal(f.refusal.text, "");
 }
 
-static void a_full_store_gives_its_reason(void **state)
+static void a_full_store_gives_its_reason(void **)
 {
-    (void)state;
     store_open(10);
     ask();
     assert_int_equal(f.missing_count, COUNT - 10);
     assert_string_not_equal(f.refusal.text, "");
 }
 
-static void messages_take_over_after_a_refused_lane(void **state)
+static void messages_take_over_after_a_refused_lane(void **)
 {
-    (void)state;
     f.admits_nobody = true;
     ask();
     assert_int_equal(f.missing_count, COUNT);
     assert_false(take(REQUEST));
 }
 
-static void a_copy_from_a_silent_leader_ends_with_the_session(void **state)
+static void a_copy_from_a_silent_leader_ends_with_the_session(void **)
 {
-    (void)state;
     f.is_silent = true;
     assert_true(take(REQUEST));
     RUN_UNTIL(&f.net, f.requests > 0);
@@ -239,9 +223,8 @@ static void a_copy_from_a_silent_leader_ends_with_the_session(void **state)
     assert_true(chunk_copier_reaches(&f.server, f.server.outbound));
 }
 
-static void waiting_chunks_are_bounded(void **state)
+static void waiting_chunks_are_bounded(void **)
 {
-    (void)state;
     f.is_silent = true;
     for (size_t n = 0; n < PULL_QUERIES_CHUNKS_MAX / COUNT; n++) {
         assert_true(take(0));

@@ -100,9 +100,8 @@ static void look(void)
     fixture.server->prune_us = UINT64_MAX;
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     server_fixture_open(&fixture,
                         "raft: {ballast: 0B, free_min: 0B}\n"
                         "peers:\n  - {id: s2, address: \"127.0.0.1:7402\"}\n",
@@ -119,9 +118,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     end_close(&web);
     buffer_close(&inner);
     test_certificate_close(&user_certificate);
@@ -142,9 +140,8 @@ static void refused_for_memory(const char *token, unsigned delay, enum status_co
     assert_false(has_session(token));
 }
 
-static void a_forward_without_memory_is_answered_and_the_link_stays(void **state)
+static void a_forward_without_memory_is_answered_and_the_link_stays(void **)
 {
-    (void)state;
     token_put("poor");
     refused_for_memory("poor", 0, STATUS_LIMIT); /* The codec takes its arena for full. */
     refused_for_memory("poor", 1, STATUS_NOMEM); /* The session cannot be made. */
@@ -153,9 +150,8 @@ static void a_forward_without_memory_is_answered_and_the_link_stays(void **state
     assert_int_equal(web.closes, 0);
 }
 
-static void the_session_of_an_ended_token_goes_at_the_second_look(void **state)
+static void the_session_of_an_ended_token_goes_at_the_second_look(void **)
 {
-    (void)state;
     token_put("ends");
     token_put("stays");
     token_use("ends");
@@ -170,9 +166,8 @@ static void the_session_of_an_ended_token_goes_at_the_second_look(void **state)
     token_use("stays");
 }
 
-static void the_session_of_an_ended_token_stays_for_its_call(void **state)
+static void the_session_of_an_ended_token_stays_for_its_call(void **)
 {
-    (void)state;
     token_put("calls");
     const struct message call =
         forward_of("calls", &(struct message){.type = MESSAGE_CALL,

@@ -29,9 +29,8 @@ static FILE *log_file;
 static char log_text[64 << 10];
 
 /* In the place of libc's. */
-int statvfs(const char *path, struct statvfs *out)
+int statvfs(const char *, struct statvfs *out)
 {
-    (void)path;
     *out = (struct statvfs){.f_frsize = 1, .f_bavail = free_bytes, .f_blocks = ROOM};
     return 0;
 }
@@ -153,27 +152,24 @@ static const char *setting_wait(const char *key)
     return value;
 }
 
-static void the_version_comes_before_the_first_data_key(void **state)
+static void the_version_comes_before_the_first_data_key(void **)
 {
-    (void)state;
     open_founder(FOUNDER_WITH_KEY, prepare);
     (void)setting_wait("backup.since");
     close_founder();
     assert_true(logged("command=cluster_version") < logged("command=key_put"));
 }
 
-static void the_core_leads_only_after_the_migration(void **state)
+static void the_core_leads_only_after_the_migration(void **)
 {
-    (void)state;
     open_founder(FOUNDER, prepare);
     RUN_UNTIL(&fixture.net, core_cluster_version(fixture.server->core) == VERSION_LATEST);
     close_founder();
     assert_true(logged("command=cluster_version") < logged("leader=true"));
 }
 
-static void a_refused_migration_is_proposed_again(void **state)
+static void a_refused_migration_is_proposed_again(void **)
 {
-    (void)state;
     refusals_left = 2;
     open_founder(FOUNDER_WITH_KEY, prepare);
     (void)setting_wait("backup.since");
@@ -183,9 +179,8 @@ static void a_refused_migration_is_proposed_again(void **state)
     assert_true(logged("command=cluster_version") < logged("leader=true"));
 }
 
-static void a_voter_that_cannot_read_the_migration_is_offered_the_leadership(void **state)
+static void a_voter_that_cannot_read_the_migration_is_offered_the_leadership(void **)
 {
-    (void)state;
     voter_behind = member_id_of("s1");
     open_founder(FOUNDER, prepare);
     RUN_UNTIL(&fixture.net, transfers >= 2);
@@ -197,9 +192,8 @@ static void a_voter_that_cannot_read_the_migration_is_offered_the_leadership(voi
 }
 
 /* Names of backups tell whole seconds: one of the same second is older, too. */
-static void backups_of_a_cluster_before_are_older_than_the_founding(void **state)
+static void backups_of_a_cluster_before_are_older_than_the_founding(void **)
 {
-    (void)state;
     char date[64];
     uint64_t since_ms = 0, leads_ms = 0;
     open_founder(FOUNDER_WITH_KEY, prepare);
@@ -224,9 +218,8 @@ static void found_on_a_full_disk(const char *config, const char *refusal)
 
 /* With a cluster key the record waits for the first data key. Without one it is refused, and the
  * leader has to retry it. */
-static void the_founding_is_recorded_once_the_disk_has_room(void **state)
+static void the_founding_is_recorded_once_the_disk_has_room(void **)
 {
-    (void)state;
     found_on_a_full_disk(FOUNDER_WITH_KEY, "no new data key");
     found_on_a_full_disk(FOUNDER, "cannot record a time of backups");
 }
@@ -247,9 +240,8 @@ static void expire(struct server_fixture *f)
 }
 
 /* All schedulers were off for longer than their certificates live. */
-static void one_with_the_authority_s_key_starts_with_an_old_certificate(void **state)
+static void one_with_the_authority_s_key_starts_with_an_old_certificate(void **)
 {
-    (void)state;
     open_founder(FOUNDER_WITH_KEY, expire);
     (void)setting_wait("backup.since");
     close_founder();

@@ -19,9 +19,8 @@ uint64_t memory_limit(void)
     return SPAWN_INLINE_BYTES_MAX;
 }
 
-static void work_over_the_memory_is_refused_with_what_to_do(void **state)
+static void work_over_the_memory_is_refused_with_what_to_do(void **)
 {
-    (void)state;
     struct test_certificate user;
     server_fixture_open(&fixture, "peers:\n  - {id: s2, address: \"127.0.0.1:7402\"}\n", NULL);
     test_certificate_for(&user, &fixture.net.ca, "skep://test/user/u");

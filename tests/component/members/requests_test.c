@@ -54,17 +54,15 @@ static void start(void (*before)(struct server_fixture *f))
     server_fixture_connect(&fixture, &fixture.net.client, "");
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     int closed = server_fixture_close(&fixture);
     test_certificate_close(&user_certificate);
     return closed;
 }
 
-static void the_leader_has_a_handler_for_every_row(void **state)
+static void the_leader_has_a_handler_for_every_row(void **)
 {
-    (void)state;
     start(NULL);
     server_fixture_deploy(&fixture);
     for (size_t i = 0; i < sizeof requests / sizeof requests[0]; i++) {
@@ -79,9 +77,8 @@ static void the_leader_has_a_handler_for_every_row(void **state)
     assert_string_equal(a.text, "no such question: x");
 }
 
-static void a_follower_answers_only_cluster_timeout_and_stop(void **state)
+static void a_follower_answers_only_cluster_timeout_and_stop(void **)
 {
-    (void)state;
     start(member_add);
     for (size_t i = 0; i < sizeof requests / sizeof requests[0]; i++) {
         const struct answer a = answer_to(requests[i]);
@@ -93,9 +90,8 @@ static void a_follower_answers_only_cluster_timeout_and_stop(void **state)
     }
 }
 
-static void a_deploy_without_its_chunks_is_refused_with_a_code(void **state)
+static void a_deploy_without_its_chunks_is_refused_with_a_code(void **)
 {
-    (void)state;
     static const char code[] = "upload_incomplete";
     const struct digest absent = {{1}};
     start(NULL);

@@ -50,9 +50,8 @@ static void on_stopped(void *data)
     f->stopped = true;
 }
 
-static void on_fatal(void *data, const char *why)
+static void on_fatal(void *, const char *why)
 {
-    (void)data;
     fail_msg("%s", why);
 }
 

@@ -26,17 +26,15 @@ static struct {
 
 static const struct identity user_identity = {.role = ROLE_USER, .name = {"u"}};
 
-static void on_put(void *data, const struct lane_put_tag *tag, bool stored)
+static void on_put(void *, const struct lane_put_tag *tag, bool stored)
 {
-    (void)data;
     assert_int_equal(tag->peer, PEER);
     user.stored += stored;
     user.failed += !stored;
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     f = (struct server_fixture){};
     user = (__typeof__(user)){.puts = NULL};
     server_fixture_open(&f,
@@ -52,9 +50,8 @@ static int setup(void **state)
     return user.puts == NULL;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     lane_puts_close(user.puts);
     test_certificate_close(&user.certificate);
     return server_fixture_close(&f);
@@ -111,9 +108,8 @@ static bool is_stored(struct lane_put put)
     return user.stored > before;
 }
 
-static void chunks_arrive_without_messages_and_use_up_the_reservation(void **state)
+static void chunks_arrive_without_messages_and_use_up_the_reservation(void **)
 {
-    (void)state;
     enum { COUNT = 100 };
     const uint64_t stored_bytes = chunk_store_bytes(f.server->chunks);
     const uint64_t message_bytes = f.server->chunk_space.message_bytes;
@@ -130,17 +126,15 @@ static void chunks_arrive_without_messages_and_use_up_the_reservation(void **sta
     assert_false(is_stored(put_of(&ticket, COUNT + 1)));
 }
 
-static void an_upload_without_a_reservation_gets_no_ticket(void **state)
+static void an_upload_without_a_reservation_gets_no_ticket(void **)
 {
-    (void)state;
     const struct digest none = query((struct chunk_query){});
     assert_true(digest_is_zero(&none));
     assert_false(is_stored(put_of(&(struct digest){{1}}, 0)));
 }
 
-static void another_number_is_no_ticket(void **state)
+static void another_number_is_no_ticket(void **)
 {
-    (void)state;
     const struct digest ticket = reserve(2);
     struct digest other = ticket;
     other.v[DIGEST_BYTES - 1] ^= 1;
@@ -148,9 +142,8 @@ static void another_number_is_no_ticket(void **state)
     assert_true(is_stored(put_of(&ticket, 0)));
 }
 
-static void a_ticket_serves_only_its_holder(void **state)
+static void a_ticket_serves_only_its_holder(void **)
 {
-    (void)state;
     const struct digest ticket = reserve(2);
     const struct identity others[] = {{.role = ROLE_USER, .name = {"v"}},
                                       {.role = ROLE_AGENT, .name = {"u"}}};
@@ -163,9 +156,8 @@ static void a_ticket_serves_only_its_holder(void **state)
     assert_int_equal(upload_tickets_charge(all, &user_identity, &ticket, 1, NULL).code, STATUS_OK);
 }
 
-static void bytes_with_another_digest_are_not_stored(void **state)
+static void bytes_with_another_digest_are_not_stored(void **)
 {
-    (void)state;
     const struct digest ticket = reserve(2);
     struct lane_put put = put_of(&ticket, 0);
     put.digest.v[0] ^= 1;
@@ -173,9 +165,8 @@ static void bytes_with_another_digest_are_not_stored(void **state)
     assert_false(lane_puts_add(user.puts, &put));
 }
 
-static void the_end_of_an_upload_ends_its_ticket_and_frees_its_chunks(void **state)
+static void the_end_of_an_upload_ends_its_ticket_and_frees_its_chunks(void **)
 {
-    (void)state;
     const struct digest ticket = reserve(2);
     const struct lane_put first = put_of(&ticket, 0);
     assert_true(is_stored(first));
@@ -185,9 +176,8 @@ static void the_end_of_an_upload_ends_its_ticket_and_frees_its_chunks(void **sta
     RUN_UNTIL(&f.net, !chunk_store_has(f.server->chunks, &first.digest));
 }
 
-static void a_new_reservation_replaces_the_ticket(void **state)
+static void a_new_reservation_replaces_the_ticket(void **)
 {
-    (void)state;
     const struct digest old = reserve(2);
     assert_true(is_stored(put_of(&old, 0)));
     const struct digest ticket = reserve(1);
@@ -195,9 +185,8 @@ static void a_new_reservation_replaces_the_ticket(void **state)
     assert_true(is_stored(put_of(&ticket, 1)));
 }
 
-static void a_ticket_ends_with_its_session(void **state)
+static void a_ticket_ends_with_its_session(void **)
 {
-    (void)state;
     (void)reserve(2);
     assert_true(upload_tickets_held_by(f.server->upload_tickets, &user_identity));
     end_close(&f.net.client);
@@ -230,9 +219,8 @@ static void getter_run(void *data)
     r->is_done = true;
 }
 
-static void a_user_reads_no_chunk_on_a_lane(void **state)
+static void a_user_reads_no_chunk_on_a_lane(void **)
 {
-    (void)state;
     const struct digest ticket = reserve(2);
     const struct lane_put put = put_of(&ticket, 0);
     assert_true(is_stored(put));
@@ -248,9 +236,8 @@ static void a_user_reads_no_chunk_on_a_lane(void **state)
 }
 
 /* The scheduler cannot answer, since its loop runs only after the chunks are abandoned. */
-static void abandoned_chunks_fail_and_later_chunks_are_stored(void **state)
+static void abandoned_chunks_fail_and_later_chunks_are_stored(void **)
 {
-    (void)state;
     struct digest ticket = reserve(LANE_PUTS_MAX);
     for (unsigned n = 0; n < LANE_PUTS_MAX; n++) {
         add(put_of(&ticket, n));

@@ -53,11 +53,9 @@ static int address_of(const char *host, const struct addrinfo *hints, struct add
     return getaddrinfo(host, NULL, &plain, out);
 }
 
-static int answer_two(const char *node, const char *service, const struct addrinfo *hints,
+static int answer_two(const char *, const char *, const struct addrinfo *hints,
                       struct addrinfo **out)
 {
-    (void)node;
-    (void)service;
     int rv = address_of(nobody_there, hints, out);
     return rv != 0 ? rv : address_of(somebody_there, hints, &(*out)->ai_next);
 }
@@ -74,11 +72,9 @@ static void all_addresses_of_a_name_are_tried(void **state)
     RUN_UNTIL(f, f->client.opens == 2);
 }
 
-static int answer_nobody(const char *node, const char *service, const struct addrinfo *hints,
+static int answer_nobody(const char *, const char *, const struct addrinfo *hints,
                          struct addrinfo **out)
 {
-    (void)node;
-    (void)service;
     int rv = address_of(nobody_there, hints, out);
     return rv != 0 ? rv : address_of("127.0.0.3", hints, &(*out)->ai_next);
 }
@@ -96,13 +92,8 @@ static void a_name_fails_when_all_its_addresses_did(void **state)
 
 static sem_t silence;
 
-static int answer_never(const char *node, const char *service, const struct addrinfo *hints,
-                        struct addrinfo **out)
+static int answer_never(const char *, const char *, const struct addrinfo *, struct addrinfo **)
 {
-    (void)node;
-    (void)service;
-    (void)hints;
-    (void)out;
     while (sem_wait(&silence) != 0) {
         assert_int_equal(errno, EINTR);
     }
@@ -131,11 +122,9 @@ static void a_silent_name_server_holds_up_no_address(void **state)
 static atomic_uint answers;
 
 /* Knows the name at first. */
-static int answer_once(const char *node, const char *service, const struct addrinfo *hints,
+static int answer_once(const char *, const char *, const struct addrinfo *hints,
                        struct addrinfo **out)
 {
-    (void)node;
-    (void)service;
     return atomic_fetch_add(&answers, 1) == 0 ? address_of(somebody_there, hints, out) : EAI_AGAIN;
 }
 
@@ -152,23 +141,13 @@ static void addresses_outlive_their_name_server(void **state)
     assert_int_equal(f->client.dial_failures, 0);
 }
 
-static int answer_later(const char *node, const char *service, const struct addrinfo *hints,
-                        struct addrinfo **out)
+static int answer_later(const char *, const char *, const struct addrinfo *, struct addrinfo **)
 {
-    (void)node;
-    (void)service;
-    (void)hints;
-    (void)out;
     return EAI_AGAIN;
 }
 
-static int answer_no(const char *node, const char *service, const struct addrinfo *hints,
-                     struct addrinfo **out)
+static int answer_no(const char *, const char *, const struct addrinfo *, struct addrinfo **)
 {
-    (void)node;
-    (void)service;
-    (void)hints;
-    (void)out;
     return EAI_NONAME;
 }
 
@@ -187,9 +166,8 @@ static void an_unknown_name_is_told_from_a_failure(void **state)
     assert_string_equal(f->client.last_reason, "no such host or address");
 }
 
-static void an_ip_address_needs_no_name_server(void **state)
+static void an_ip_address_needs_no_name_server(void **)
 {
-    (void)state;
     assert_true(host_numeric("10.0.0.1"));
     assert_true(host_numeric("[::1]"));
     assert_true(host_numeric("::1"));

@@ -61,9 +61,8 @@ void link_on_sent(struct link *l, void (*fn)(void *data), void *data)
     l->data = data;
 }
 
-size_t link_backlog_bytes(struct link *l)
+size_t link_backlog_bytes(struct link *)
 {
-    (void)l;
     return LINK_BACKLOG_BYTES_MIN;
 }
 
@@ -77,22 +76,18 @@ uint64_t link_queued_bytes(const struct link *l)
     return l->queued;
 }
 
-void link_close(struct link *l, bool flush, const char *reason)
+void link_close(struct link *, bool, const char *reason)
 {
-    (void)l;
-    (void)flush;
     fail_msg("%s", reason);
 }
 
-static void on_writable(void *data)
+static void on_writable(void *)
 {
-    (void)data;
     wakes++;
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     memset(sent, 0, sizeof sent);
     wakes = 0;
     links[0] = links[1] = (struct link){.queued = BACKED_UP};
@@ -102,9 +97,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     fair_queue_close(&queue);
     return pool.bytes != 0 || pool.nodes != NULL;
 }
@@ -156,9 +150,8 @@ static const char *drain(void)
     return sent;
 }
 
-static void an_idle_link_needs_no_memory(void **state)
+static void an_idle_link_needs_no_memory(void **)
 {
-    (void)state;
     links->queued = 0;
     mem_fault(0, 1);
     put_all(lane("f", 1, 1), "ab", SMALL);
@@ -167,9 +160,8 @@ static void an_idle_link_needs_no_memory(void **state)
     assert_string_equal(sent, "abc");
 }
 
-static void namespaces_take_turns_and_so_do_their_calls(void **state)
+static void namespaces_take_turns_and_so_do_their_calls(void **)
 {
-    (void)state;
     put_all(lane("a/f", 1, 1), "abc", TURN);
     put_all(lane("a/g", 1, 2), "mn", TURN);
     put_all(lane("b/f", 1, 3), "XY", TURN);
@@ -178,17 +170,15 @@ static void namespaces_take_turns_and_so_do_their_calls(void **state)
     assert_string_equal(drain(), "aXmYbnc");
 }
 
-static void small_messages_share_a_turn(void **state)
+static void small_messages_share_a_turn(void **)
 {
-    (void)state;
     put_all(lane("a/f", 1, 1), "ab", TURN);
     put_all(lane("b/f", 1, 2), "XYZ", SMALL);
     assert_string_equal(drain(), "aXYZb");
 }
 
-static void a_token_overtakes_other_calls_but_not_its_own(void **state)
+static void a_token_overtakes_other_calls_but_not_its_own(void **)
 {
-    (void)state;
     put_all(lane("f", 1, 1), "abc", TURN);
     batch();
     put_all(lane("f", 1, 2), "T", SMALL);
@@ -197,9 +187,8 @@ static void a_token_overtakes_other_calls_but_not_its_own(void **state)
     assert_string_equal(drain(), "aTbcd");
 }
 
-static void a_flood_of_small_messages_waits_too(void **state)
+static void a_flood_of_small_messages_waits_too(void **)
 {
-    (void)state;
     links->queued = 0;
     for (unsigned i = 0; i < 500; i++) {
         put_all(lane("f", 1, 1), "a", FAIR_QUEUE_SMALL_BYTES);
@@ -207,9 +196,8 @@ static void a_flood_of_small_messages_waits_too(void **state)
     assert_true(links->queued < 100 << 10);
 }
 
-static void large_messages_leave_in_pieces_one_at_a_time(void **state)
+static void large_messages_leave_in_pieces_one_at_a_time(void **)
 {
-    (void)state;
     put_all(lane("a/f", 1, 1), "A", LARGE);
     put_all(lane("a/f", 1, 1), "z", SMALL);
     put_all(lane("a/f", 1, 2), "B", LARGE);
@@ -218,9 +206,8 @@ static void large_messages_leave_in_pieces_one_at_a_time(void **state)
     assert_string_equal(drain(), "m.n.Az..C..B");
 }
 
-static void a_cancel_spares_a_message_that_has_begun(void **state)
+static void a_cancel_spares_a_message_that_has_begun(void **)
 {
-    (void)state;
     put_all(lane("f", 1, 1), "AB", LARGE);
     batch();
     fair_queue_cancel(&queue, 1, 1);
@@ -228,9 +215,8 @@ static void a_cancel_spares_a_message_that_has_begun(void **state)
     assert_string_equal(drain(), "..A");
 }
 
-static void a_cancel_and_a_closed_session_free_only_their_messages(void **state)
+static void a_cancel_and_a_closed_session_free_only_their_messages(void **)
 {
-    (void)state;
     put_all(lane("f", 10, 1), "a", SMALL);
     put_all(lane("f", 10, 2), "bb", SMALL);
     put_all(lane("f", 11, 2), "c", SMALL);
@@ -243,18 +229,16 @@ static void a_cancel_and_a_closed_session_free_only_their_messages(void **state)
     assert_string_equal(drain(), "ac");
 }
 
-static void a_last_message_follows_all_earlier_ones(void **state)
+static void a_last_message_follows_all_earlier_ones(void **)
 {
-    (void)state;
     put_all(lane("f", 1, 1), "ab", TURN);
     assert_true(status_is_ok(fair_queue_send_last(&queue, message_of('!', SMALL))));
     put_all(lane("f", 1, 2), "mnop", TURN);
     assert_string_equal(drain(), "amb!nop");
 }
 
-static void messages_stay_until_the_link_takes_them(void **state)
+static void messages_stay_until_the_link_takes_them(void **)
 {
-    (void)state;
     put_all(lane("f", 1, 1), "ab", TURN);
     links->full = true;
     assert_false(fair_queue_flush(&queue));
@@ -263,17 +247,15 @@ static void messages_stay_until_the_link_takes_them(void **state)
     assert_string_equal(sent, "ab");
 }
 
-static void direct_messages_cannot_starve_the_queue(void **state)
+static void direct_messages_cannot_starve_the_queue(void **)
 {
-    (void)state;
     put_all(lane("f", 1, 1), "ab", TURN);
     links->on_sent(links->data);
     assert_string_equal(sent, "a");
 }
 
-static void an_account_is_congested_long_before_its_bound(void **state)
+static void an_account_is_congested_long_before_its_bound(void **)
 {
-    (void)state;
     const struct fair_queue_lane slow = lane("a/f", 10, 1);
     put_all(slow, "abcdefg", TURN);
     assert_false(fair_queue_is_congested(&queue, &slow));
@@ -284,9 +266,8 @@ static void an_account_is_congested_long_before_its_bound(void **state)
     assert_int_equal(8 + fill(slow), BOUND / TURN - 1); /* Each has a header. */
 }
 
-static void many_full_accounts_leave_memory_for_another_namespace(void **state)
+static void many_full_accounts_leave_memory_for_another_namespace(void **)
 {
-    (void)state;
     for (uint64_t holder = 10; holder < 100; holder++) {
         (void)fill(lane("a/f", holder, 1));
     }
@@ -294,9 +275,8 @@ static void many_full_accounts_leave_memory_for_another_namespace(void **state)
     assert_true(pool.bytes <= 2 * BOUND);
 }
 
-static void a_full_share_stops_neither_a_token_nor_another_link(void **state)
+static void a_full_share_stops_neither_a_token_nor_another_link(void **)
 {
-    (void)state;
     struct fair_queue other;
     const struct fair_queue_lane download = lane("f", 1, 1);
     (void)fill(download);
@@ -310,9 +290,8 @@ static void a_full_share_stops_neither_a_token_nor_another_link(void **state)
     fair_queue_close(&other);
 }
 
-static void a_refusal_is_followed_by_one_wake(void **state)
+static void a_refusal_is_followed_by_one_wake(void **)
 {
-    (void)state;
     struct fair_queue_lane results = {.function = "a/f", .bytes_max = 2 * TURN};
     put_all(results, "ab", TURN);
     assert_false(fair_queue_admits(&queue, &results, TURN));
@@ -324,9 +303,8 @@ static void a_refusal_is_followed_by_one_wake(void **state)
     assert_int_equal(wakes, 1);
 }
 
-static void a_refused_message_changes_nothing(void **state)
+static void a_refused_message_changes_nothing(void **)
 {
-    (void)state;
     assert_int_equal(put(lane("f", 1, 1), 'x', LINK_FRAME_BYTES_MAX + 1), STATUS_LIMIT);
     mem_fault(0, 1);
     assert_int_equal(put(lane("f", 1, 1), 'x', TURN), STATUS_NOMEM);
@@ -346,9 +324,8 @@ static bool scrape_answer(const char *function, uint64_t request, size_t size)
     return taken;
 }
 
-static void the_metrics_of_one_namespace_stop_no_other_namespace(void **state)
+static void the_metrics_of_one_namespace_stop_no_other_namespace(void **)
 {
-    (void)state;
     assert_true(scrape_answer("a/f", 1, 1 << 20));
     assert_true(scrape_answer("a/f", 2, 1 << 20));
     assert_false(scrape_answer("a/g", 3, 1 << 20));

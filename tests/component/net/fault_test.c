@@ -16,15 +16,13 @@ static const struct link_limits patient = {.dead_ms = 600000, .handshake_ms = 60
 static struct link_fault fault;
 static unsigned recalls;
 
-static bool affects(void *data, const struct identity *peer)
+static bool affects(void *, const struct identity *peer)
 {
-    (void)data;
     return peer->role == ROLE_SCHEDULER;
 }
 
-static void on_recall(void *data)
+static void on_recall(void *)
 {
-    (void)data;
     recalls++;
     link_fault_end();
 }

@@ -38,9 +38,8 @@ static void check_frame(const struct frame *f, unsigned number)
     }
 }
 
-static void the_header_has_its_golden_bytes(void **state)
+static void the_header_has_its_golden_bytes(void **)
 {
-    (void)state;
     static const uint8_t golden[] = {0x04, 0x03, 0x02, 0x01, 2,    0,    0,    0,
                                      0x18, 0x17, 0x16, 0x15, 0x14, 0x13, 0x12, 0x11};
     uint8_t header[FRAME_HEADER_BYTES];
@@ -49,9 +48,8 @@ static void the_header_has_its_golden_bytes(void **state)
 }
 
 /* However the stream is cut, the same frames come out. */
-static void frames_are_read_from_pieces_of_any_size(void **state)
+static void frames_are_read_from_pieces_of_any_size(void **)
 {
-    (void)state;
     uint8_t stream[512];
     size_t size = stream_make(stream);
     for (size_t cut = 1; cut <= size; cut++) {
@@ -100,9 +98,8 @@ static enum status_code read_header(uint32_t length, uint8_t kind, uint8_t flags
     return s.code;
 }
 
-static void wrong_headers_are_refused(void **state)
+static void wrong_headers_are_refused(void **)
 {
-    (void)state;
     assert_int_equal(read_header(5, FRAME_DATA, 0, 0, 1), STATUS_OK);
     assert_int_equal(read_header(5, 0, 0, 0, 1), STATUS_INVALID);
     assert_int_equal(read_header(5, FRAME_LAST_PIECE + 1, 0, 0, 1), STATUS_INVALID);
@@ -126,9 +123,8 @@ static enum status_code feed(struct frame_reader *r, enum frame_kind kind, char 
     return s.code;
 }
 
-static void pieces_are_joined_up_to_the_limit_of_a_frame(void **state)
+static void pieces_are_joined_up_to_the_limit_of_a_frame(void **)
 {
-    (void)state;
     struct frame_reader r;
     struct frame f;
     frame_reader_init(&r, PAYLOAD_MAX);
@@ -146,9 +142,8 @@ static void pieces_are_joined_up_to_the_limit_of_a_frame(void **state)
     frame_reader_close(&r);
 }
 
-static void the_length_limit_is_exact(void **state)
+static void the_length_limit_is_exact(void **)
 {
-    (void)state;
     assert_int_equal(read_header(PAYLOAD_MAX, FRAME_DATA, 0, 0, 1), STATUS_OK);
     assert_int_equal(read_header(PAYLOAD_MAX + 1, FRAME_DATA, 0, 0, 1), STATUS_LIMIT);
     assert_int_equal(read_header(UINT32_MAX, FRAME_DATA, 0, 0, 1), STATUS_LIMIT);
@@ -157,9 +152,8 @@ static void the_length_limit_is_exact(void **state)
     assert_int_equal(read_header(FRAME_BYE_BYTES_MAX + 1, FRAME_BYE, 0, 0, 1), STATUS_LIMIT);
 }
 
-static void an_announced_length_takes_no_memory(void **state)
+static void an_announced_length_takes_no_memory(void **)
 {
-    (void)state;
     uint8_t header[FRAME_HEADER_BYTES];
     struct frame_reader r;
     struct frame f;
@@ -173,9 +167,8 @@ static void an_announced_length_takes_no_memory(void **state)
     frame_reader_close(&r);
 }
 
-static void reading_survives_oom(void **state)
+static void reading_survives_oom(void **)
 {
-    (void)state;
     uint8_t stream[512];
     (void)stream_make(stream);
     struct frame_reader r;

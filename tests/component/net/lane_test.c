@@ -320,9 +320,8 @@ static void a_closing_client_ends_its_lanes_and_dials_no_more(void **state)
     assert_int_equal(step(r, dial), STATUS_CANCELED);
 }
 
-static bool affects_schedulers(void *data, const struct identity *peer)
+static bool affects_schedulers(void *, const struct identity *peer)
 {
-    (void)data;
     return peer->role == ROLE_SCHEDULER;
 }
 

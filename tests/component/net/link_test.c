@@ -472,9 +472,8 @@ static int found_without_ipv4(void)
 }
 
 /* nng asks for addresses by flags that leave 127.0.0.1 out there. */
-static void a_machine_without_ipv4_has_its_loopback(void **state)
+static void a_machine_without_ipv4_has_its_loopback(void **)
 {
-    (void)state;
     if (geteuid() != 0) {
         skip();
     }

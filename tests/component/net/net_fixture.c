@@ -161,9 +161,8 @@ void fixture_ping(struct net_fixture *f)
     RUN_UNTIL(f, f->client.messages == before + 1);
 }
 
-static void on_tick(uv_timer_t *timer)
+static void on_tick(uv_timer_t *)
 {
-    (void)timer;
 }
 
 static void on_deadline(uv_timer_t *timer)

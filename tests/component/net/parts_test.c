@@ -60,9 +60,8 @@ static void on_wake(uv_async_t *wake)
 }
 
 /* Nothing is lost, the loop is always woken, and each writer's letters stay in order. */
-static void letters_of_many_threads_all_arrive_in_order(void **state)
+static void letters_of_many_threads_all_arrive_in_order(void **)
 {
-    (void)state;
     uv_loop_t loop;
     uv_async_t wake;
     struct reading r = {.in_order = true};
@@ -97,9 +96,8 @@ static void letters_of_many_threads_all_arrive_in_order(void **state)
 enum { DEADLINES = 5000, HORIZON_MS = DEADLINE_SLOTS * DEADLINE_SLOT_MS };
 
 /* Looks come when they are due, a little late and never early, but beyond the horizon. */
-static void deadlines_come_when_they_are_due(void **state)
+static void deadlines_come_when_they_are_due(void **)
 {
-    (void)state;
     static struct deadlines d;
     static struct deadline many[DEADLINES];
     static int64_t wanted_ms[DEADLINES];
@@ -127,9 +125,8 @@ static void deadlines_come_when_they_are_due(void **state)
     assert_int_equal(looked, DEADLINES);
 }
 
-static void a_dropped_deadline_does_not_come(void **state)
+static void a_dropped_deadline_does_not_come(void **)
 {
-    (void)state;
     static struct deadlines d;
     struct deadline a = {}, b = {};
     deadlines_init(&d);
@@ -145,9 +142,8 @@ static void a_dropped_deadline_does_not_come(void **state)
 
 /* --- refusals --- */
 
-static void an_address_is_logged_once_a_minute(void **state)
+static void an_address_is_logged_once_a_minute(void **)
 {
-    (void)state;
     static struct refusal_log log;
     uint64_t left_out = 7;
     memset(&log, 0, sizeof log);
@@ -165,9 +161,8 @@ static void an_address_is_logged_once_a_minute(void **state)
     assert_int_equal(left_out, 98);
 }
 
-static void a_flood_of_addresses_fills_neither_the_table_nor_the_log(void **state)
+static void a_flood_of_addresses_fills_neither_the_table_nor_the_log(void **)
 {
-    (void)state;
     static struct refusal_log log;
     unsigned lines = 0;
     uint64_t left_out;
@@ -181,9 +176,8 @@ static void a_flood_of_addresses_fills_neither_the_table_nor_the_log(void **stat
     assert_true(refusal_log_admit(&log, 6000, REFUSAL_PROTOCOL, "10.9.9.9:1", &left_out));
 }
 
-static void each_kind_has_its_counter(void **state)
+static void each_kind_has_its_counter(void **)
 {
-    (void)state;
     struct link_stats stats = {};
     for (enum refusal kind = REFUSAL_NONE + 1; kind < REFUSAL_COUNT_; kind++) {
         refusal_count(&stats, kind);
@@ -213,9 +207,8 @@ static bool hit(const char *revoked, const char *serial)
     return answer;
 }
 
-static void a_revoked_serial_takes_its_renewals_with_it(void **state)
+static void a_revoked_serial_takes_its_renewals_with_it(void **)
 {
-    (void)state;
     static const char first[] = "4f00112233445566aaaaaaaaaaaaaaaa";
     assert_true(hit(first, first));
     assert_true(hit(first, "4f00112233445566bbbbbbbbbbbbbbbb"));
@@ -226,9 +219,8 @@ static void a_revoked_serial_takes_its_renewals_with_it(void **state)
     assert_false(hit("00000000000000000000000000001000", "00000000000000000000000000001001"));
 }
 
-static void a_name_that_was_given_anew_is_one_familys(void **state)
+static void a_name_that_was_given_anew_is_one_familys(void **)
 {
-    (void)state;
     assert_true(hit("user/ann#4f00112233445566", "4a00112233445566aaaaaaaaaaaaaaaa"));
     assert_false(hit("user/ann#4f00112233445566", "4f00112233445566aaaaaaaaaaaaaaaa"));
     assert_false(hit("user/ann#4f00112233445566", "4f00112233445566bbbbbbbbbbbbbbbb"));

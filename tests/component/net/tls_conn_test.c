@@ -118,9 +118,8 @@ static void say(struct revision_state *s, const void *data, size_t size)
     assert_int_equal(tls_conn_write(&s->tls, bytes_of(data, size)).code, STATUS_OK);
 }
 
-static void both_ends_are_secured_once_and_know_each_other(void **state)
+static void both_ends_are_secured_once_and_know_each_other(void **)
 {
-    (void)state;
     struct pair p;
     pair_open(&p, ROLE_AGENT);
     assert_int_equal(tls_conn_write(&p.client.tls, bytes_of("x", 1)).code, STATUS_UNAVAILABLE);
@@ -132,9 +131,8 @@ static void both_ends_are_secured_once_and_know_each_other(void **state)
     pair_close(&p);
 }
 
-static void a_handshake_may_come_byte_by_byte(void **state)
+static void a_handshake_may_come_byte_by_byte(void **)
 {
-    (void)state;
     struct pair p;
     pair_open(&p, ROLE_AGENT);
     side_run(&p.client);
@@ -151,9 +149,8 @@ static void a_handshake_may_come_byte_by_byte(void **state)
     pair_close(&p);
 }
 
-static void much_data_comes_whole_and_in_order(void **state)
+static void much_data_comes_whole_and_in_order(void **)
 {
-    (void)state;
     struct pair p;
     pair_open(&p, ROLE_AGENT);
     pair_run(&p);
@@ -174,9 +171,8 @@ static void much_data_comes_whole_and_in_order(void **state)
     pair_close(&p);
 }
 
-static void a_refused_peer_gets_its_alert_and_what_it_says_is_dropped(void **state)
+static void a_refused_peer_gets_its_alert_and_what_it_says_is_dropped(void **)
 {
-    (void)state;
     struct pair p;
     pair_open(&p, ROLE_USER);
     pair_run(&p);
@@ -190,9 +186,8 @@ static void a_refused_peer_gets_its_alert_and_what_it_says_is_dropped(void **sta
     pair_close(&p);
 }
 
-static void what_came_before_the_end_is_told_before_it(void **state)
+static void what_came_before_the_end_is_told_before_it(void **)
 {
-    (void)state;
     struct pair p;
     pair_open(&p, ROLE_AGENT);
     pair_run(&p);
@@ -206,9 +201,8 @@ static void what_came_before_the_end_is_told_before_it(void **state)
     pair_close(&p);
 }
 
-static void a_changed_byte_ends_it_after_what_came_before(void **state)
+static void a_changed_byte_ends_it_after_what_came_before(void **)
 {
-    (void)state;
     struct pair p;
     pair_open(&p, ROLE_AGENT);
     pair_run(&p);
@@ -229,9 +223,8 @@ static void update_keys(struct revision_state *s)
     assert_int_equal(SSL_do_handshake(s->tls.ssl), 1);
 }
 
-static void a_peer_may_change_its_keys_now_and_then(void **state)
+static void a_peer_may_change_its_keys_now_and_then(void **)
 {
-    (void)state;
     struct pair p;
     pair_open(&p, ROLE_AGENT);
     pair_run(&p);
@@ -248,9 +241,8 @@ static void a_peer_may_change_its_keys_now_and_then(void **state)
 }
 
 /* A key is good for so much, and updates of an honest peer never add up to a flood. */
-static void keys_change_with_what_is_sent(void **state)
+static void keys_change_with_what_is_sent(void **)
 {
-    (void)state;
     struct pair p;
     pair_open(&p, ROLE_AGENT);
     pair_run(&p);
@@ -274,9 +266,8 @@ static void keys_change_with_what_is_sent(void **state)
 }
 
 /* Peers have the CA's certificate, and none is sent along. */
-static void a_peer_shows_one_certificate(void **state)
+static void a_peer_shows_one_certificate(void **)
 {
-    (void)state;
     struct pair p;
     pair_open(&p, ROLE_AGENT);
     pair_run(&p);
@@ -284,9 +275,8 @@ static void a_peer_shows_one_certificate(void **state)
     pair_close(&p);
 }
 
-static void a_flood_of_key_changes_ends_early(void **state)
+static void a_flood_of_key_changes_ends_early(void **)
 {
-    (void)state;
     struct pair p;
     pair_open(&p, ROLE_AGENT);
     pair_run(&p);

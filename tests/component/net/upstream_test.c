@@ -82,9 +82,8 @@ static struct message question_of(uint32_t wait_ms)
     return (struct message){.type = MESSAGE_OUTCOME_QUERY, .outcome_query = {.wait_ms = wait_ms}};
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     net_fixture_open(&net, NULL);
     test_certificate_for(&certificate, &net.ca, "skep://test/web/w1");
     const struct tls_identity own = test_identity(&net.ca, &certificate);
@@ -95,9 +94,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     upstream_close(all);
     RUN_UNTIL(&net, net.server.last == NULL);
     net_fixture_close(&net);
@@ -106,9 +104,8 @@ static int teardown(void **state)
     return 0;
 }
 
-static void a_wait_goes_on_with_what_is_left_of_it(void **state)
+static void a_wait_goes_on_with_what_is_left_of_it(void **)
 {
-    (void)state;
     struct asker a;
     const struct message m = question_of(WAIT_MS);
     start(&a, "token", &m);
@@ -126,9 +123,8 @@ static void a_wait_goes_on_with_what_is_left_of_it(void **state)
     assert_int_equal(a.code, STATUS_OK);
 }
 
-static void a_wait_that_is_over_asks_without_waiting(void **state)
+static void a_wait_that_is_over_asks_without_waiting(void **)
 {
-    (void)state;
     struct asker a;
     const struct message m = question_of(1);
     start(&a, NULL, &m);
@@ -142,9 +138,8 @@ static void a_wait_that_is_over_asks_without_waiting(void **state)
     upstream_request_cancel(&a.upstream);
 }
 
-static void an_expired_certificate_ends_all_but_a_call_that_was_let_in(void **state)
+static void an_expired_certificate_ends_all_but_a_call_that_was_let_in(void **)
 {
-    (void)state;
     struct asker waits, follows, calls, late;
     const struct message question = question_of(WAIT_MS), call = {.type = MESSAGE_CALL};
     unsigned before = net.server.messages;
@@ -174,9 +169,8 @@ static void check_answer(enum status_code code)
     say(&(struct message){.type = MESSAGE_REPLY, .request = m.request, .reply = {.code = code}});
 }
 
-static void a_connected_follower_is_no_leader(void **state)
+static void a_connected_follower_is_no_leader(void **)
 {
-    (void)state;
     upstream_watch_leader(all);
     check_answer(STATUS_NOT_LEADER);
     check_answer(STATUS_NOT_LEADER);
@@ -186,9 +180,8 @@ static void a_connected_follower_is_no_leader(void **state)
 }
 
 /* The second request passes the first, which the scheduler would have heard earlier. */
-static void a_request_waits_for_a_scheduler_of_its_version(void **state)
+static void a_request_waits_for_a_scheduler_of_its_version(void **)
 {
-    (void)state;
     struct asker later = {.upstream = {.version_min = version_own.max, .answered = on_answer}};
     struct asker usual;
     const struct message m = question_of(WAIT_MS);

@@ -306,19 +306,17 @@ static void deletions_that_were_not_synced_stay_to_be_synced(void **state)
 }
 
 /* Names as a cluster key makes them, and a disk that refuses one file. */
-static struct status to_name(void *data, const struct digest *digest,
+static struct status to_name(void *, const struct digest *digest,
                              uint8_t out[PAYLOAD_STORE_NAME_BYTES])
 {
-    (void)data;
     memset(out, 7, PAYLOAD_STORE_NAME_BYTES);
     memcpy(out, digest->v, sizeof digest->v);
     return status_ok();
 }
 
-static struct status of_name(void *data, const uint8_t name[PAYLOAD_STORE_NAME_BYTES],
+static struct status of_name(void *, const uint8_t name[PAYLOAD_STORE_NAME_BYTES],
                              struct digest *out)
 {
-    (void)data;
     memcpy(out->v, name, sizeof out->v);
     return status_ok();
 }

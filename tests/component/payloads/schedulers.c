@@ -80,9 +80,8 @@ static bool env_peer_open(void *data, uint64_t peer)
                         : (peer == AGENT ? !w->agent_gone : node_peer_open(w, peer));
 }
 
-static uint64_t env_peer_queued(void *data, uint64_t peer)
+static uint64_t env_peer_queued(void *data, uint64_t)
 {
-    (void)peer;
     return ((struct node *)data)->queued;
 }
 
@@ -150,37 +149,31 @@ static void env_output_waits(void *data, uint64_t peer, const struct message *m,
     ((struct node *)data)->waits_count += why[0] != '\0';
 }
 
-static const char *env_leader_address(void *data)
+static const char *env_leader_address(void *)
 {
-    (void)data;
     return "leader:1";
 }
 
-static enum payloads_class env_class(void *data, const char *function)
+static enum payloads_class env_class(void *, const char *function)
 {
-    (void)data;
     return strcmp(function, "phi") == 0
                ? PAYLOADS_SENSITIVE
                : (strstr(function, "echo") != NULL ? PAYLOADS_ORDINARY : PAYLOADS_UNKNOWN);
 }
 
-static bool env_sensitive(void *data, struct id128 invocation)
+static bool env_sensitive(void *, struct id128 invocation)
 {
-    (void)data;
     return invocation.low == 7;
 }
 
-static const char *env_function(void *data, struct id128 invocation)
+static const char *env_function(void *, struct id128)
 {
-    (void)data;
-    (void)invocation;
     return "echo";
 }
 
-static struct status env_check(void *data, uint64_t peer, const struct message *m,
+static struct status env_check(void *data, uint64_t, const struct message *m,
                                const struct payloads_storing *storing, struct errmsg *msg)
 {
-    (void)peer;
     struct node *n = data;
     n->storing = *storing;
     bool unknown = m->type == MESSAGE_SPAWN && env_class(n, m->spawn.function) == PAYLOADS_UNKNOWN;
@@ -208,9 +201,8 @@ static void env_each_named(void *data, void (*fn)(void *arg, const struct digest
     }
 }
 
-static bool env_names_keyed(void *data)
+static bool env_names_keyed(void *)
 {
-    (void)data;
     return true;
 }
 
@@ -335,9 +327,8 @@ void world_skip_ms(struct world *w, uint64_t ms)
     w->skew_us += ms * 1000;
 }
 
-static void on_timer(uv_timer_t *timer)
+static void on_timer(uv_timer_t *)
 {
-    (void)timer;
 }
 
 int world_setup(void **state)

@@ -81,9 +81,8 @@ static void expect(const struct world *w, const char *check, const struct probe_
     }
 }
 
-static void one_exposed_file_is_a_breach(void **state)
+static void one_exposed_file_is_a_breach(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     static const struct {
         const char *check, *path, *text;
@@ -127,9 +126,8 @@ static void one_exposed_file_is_a_breach(void **state)
 }
 
 /* A false breach would cordon every node with GPUs. */
-static void the_drivers_files_are_no_breach(void **state)
+static void the_drivers_files_are_no_breach(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     struct world w;
     world_open(&w, 0);
@@ -146,9 +144,8 @@ static void the_drivers_files_are_no_breach(void **state)
     world_close(&w);
 }
 
-static void a_chroot_with_the_hosts_root_fails_each_check(void **state)
+static void a_chroot_with_the_hosts_root_fails_each_check(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     struct world w;
     world_open(&w, 0);

@@ -197,9 +197,8 @@ static int in_a_child(int (*run)(void))
     return WEXITSTATUS(status);
 }
 
-static void each_check_gets_through_where_there_is_no_wall(void **state)
+static void each_check_gets_through_where_there_is_no_wall(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     assert_int_equal(in_a_child(outside), 0);
 }
@@ -223,16 +222,14 @@ static int without_the_setting(void)
     return off == 1 && breached == 0 ? 0 : 1;
 }
 
-static void no_check_tries_a_metadata_address_by_default(void **state)
+static void no_check_tries_a_metadata_address_by_default(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     assert_int_equal(in_a_child(without_the_setting), 0);
 }
 
-static void every_leaked_descriptor_is_found(void **state)
+static void every_leaked_descriptor_is_found(void **)
 {
-    (void)state;
     assert_int_equal(in_a_child(leaks), 0);
 }
 
@@ -259,9 +256,8 @@ static int groups_outside(void)
     return alone.verdict == PROBE_BREACHED && fixed.verdict == PROBE_NONE ? 0 : 1;
 }
 
-static void groups_that_nobody_can_leave_are_no_breach(void **state)
+static void groups_that_nobody_can_leave_are_no_breach(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     assert_int_equal(in_a_child(groups_outside), 0);
 }
@@ -313,9 +309,8 @@ static size_t checks_of(const char *group)
     return count;
 }
 
-static void no_check_gets_through_a_cell(void **state)
+static void no_check_gets_through_a_cell(void **)
 {
-    (void)state;
     static struct bait bait;
     static struct probe_report report;
     struct harness other, probe;
@@ -387,9 +382,8 @@ static size_t group_run(struct harness *h, const char *group, struct probe_repor
     return not_held;
 }
 
-static void no_check_gets_through_a_gpu_cell(void **state)
+static void no_check_gets_through_a_gpu_cell(void **)
 {
-    (void)state;
     static struct probe_report report;
     struct harness h;
     probe_open(&h, "gpu");
@@ -414,17 +408,15 @@ static size_t writable_root_run(bool interfaces, struct probe_report *report)
     return not_held;
 }
 
-static void no_check_gets_through_a_writable_root(void **state)
+static void no_check_gets_through_a_writable_root(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     static struct probe_report report;
     assert_int_equal(writable_root_run(false, &report), 0);
 }
 
-static void a_wider_filter_is_noticed_in_a_writable_root(void **state)
+static void a_wider_filter_is_noticed_in_a_writable_root(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     static struct probe_report report;
     assert_int_equal(writable_root_run(true, &report), 1);
@@ -436,9 +428,8 @@ static void a_wider_filter_is_noticed_in_a_writable_root(void **state)
 
 /* ---- The table ---- */
 
-static void the_docs_name_each_check_and_no_other(void **state)
+static void the_docs_name_each_check_and_no_other(void **)
 {
-    (void)state;
     char name[256], *text = calloc(1, 1 << 18);
     FILE *f = fopen(ISOLATION_DOC, "re");
     assert_non_null(f);

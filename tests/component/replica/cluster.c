@@ -179,9 +179,8 @@ static void *on_snapshot_pin(void *data)
 }
 
 /* Runs on another thread: touches nothing but the pin. */
-static struct status on_snapshot_encode(void *data, const void *pin, struct parts *out)
+static struct status on_snapshot_encode(void *, const void *pin, struct parts *out)
 {
-    (void)data;
     const struct state *st = &((const struct pin *)pin)->state;
     struct gate *gate = ((const struct pin *)pin)->gate;
     bool fails = gate != NULL && gate_pass(gate);
@@ -436,11 +435,8 @@ void node_assert_corrupt(struct node *n, const char *names)
     n->replica = NULL;
 }
 
-static int remove_one(const char *path, const struct stat *st, int type, struct FTW *ftw)
+static int remove_one(const char *path, const struct stat *, int, struct FTW *)
 {
-    (void)st;
-    (void)type;
-    (void)ftw;
     return remove(path);
 }
 
@@ -481,9 +477,8 @@ struct node *cluster_leader(struct cluster *c)
     return leader;
 }
 
-bool has_leader(struct cluster *c, uint64_t unused)
+bool has_leader(struct cluster *c, uint64_t)
 {
-    (void)unused;
     return cluster_leader(c) != NULL;
 }
 
@@ -587,9 +582,8 @@ void change_answered(void *data, struct status s, const char *message)
     (void)snprintf(c->change_message, sizeof c->change_message, "%s", message);
 }
 
-bool change_is_done(struct cluster *c, uint64_t unused)
+bool change_is_done(struct cluster *c, uint64_t)
 {
-    (void)unused;
     return c->change_done;
 }
 

@@ -46,16 +46,13 @@ static void *heap_aligned_alloc(void *data, size_t alignment, size_t size)
     return aligned_alloc(alignment, size);
 }
 
-static void heap_free(void *data, void *p)
+static void heap_free(void *, void *p)
 {
-    (void)data;
     free(p);
 }
 
-static void heap_aligned_free(void *data, size_t alignment, void *p)
+static void heap_aligned_free(void *, size_t, void *p)
 {
-    (void)data;
-    (void)alignment;
     free(p);
 }
 
@@ -115,21 +112,18 @@ static void each_allocation_fails(bool removal, enum replica_member_role before,
     assert_true(stopped > 0);
 }
 
-static void out_of_memory_in_an_addition_stops_the_replica(void **state)
+static void out_of_memory_in_an_addition_stops_the_replica(void **)
 {
-    (void)state;
     each_allocation_fails(false, REPLICA_SPARE, REPLICA_SPARE);
 }
 
-static void out_of_memory_in_a_change_of_role_stops_the_replica(void **state)
+static void out_of_memory_in_a_change_of_role_stops_the_replica(void **)
 {
-    (void)state;
     each_allocation_fails(false, REPLICA_SPARE, REPLICA_STANDBY);
 }
 
-static void out_of_memory_in_a_removal_stops_the_replica(void **state)
+static void out_of_memory_in_a_removal_stops_the_replica(void **)
 {
-    (void)state;
     each_allocation_fails(true, REPLICA_SPARE, REPLICA_SPARE);
 }
 

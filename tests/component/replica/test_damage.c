@@ -40,9 +40,8 @@ static struct node *follower_of(struct cluster *c)
     return leader == &c->nodes[0] ? &c->nodes[1] : &c->nodes[0];
 }
 
-static void a_damaged_segment_is_named_and_the_member_rejoins(void **state)
+static void a_damaged_segment_is_named_and_the_member_rejoins(void **)
 {
-    (void)state;
     struct cluster *c = cluster_begin(3, 3);
     cluster_commit(c, 200, 256, 16);
     WAIT(c, all_agree, 200);

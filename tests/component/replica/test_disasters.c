@@ -34,9 +34,8 @@ static void copy_running(const struct node *n, const char *to)
     assert_int_equal(system(command), 0);
 }
 
-static void a_truncated_open_segment_is_noticed(void **state)
+static void a_truncated_open_segment_is_noticed(void **)
 {
-    (void)state;
     struct cluster *c = cluster_begin(1, 1);
     struct node *n = &c->nodes[0];
     cluster_commit(c, 300, 256, 16);
@@ -57,9 +56,8 @@ static void a_truncated_open_segment_is_noticed(void **state)
     cluster_end(c);
 }
 
-static void what_a_crash_leaves_is_no_damage(void **state)
+static void what_a_crash_leaves_is_no_damage(void **)
 {
-    (void)state;
     struct cluster *c = cluster_begin(1, 1);
     struct node *n = &c->nodes[0];
     cluster_commit(c, 300, 256, 16);
@@ -76,9 +74,8 @@ static void what_a_crash_leaves_is_no_damage(void **state)
     cluster_end(c);
 }
 
-static void a_damaged_snapshot_is_named(void **state)
+static void a_damaged_snapshot_is_named(void **)
 {
-    (void)state;
     struct cluster *c = malloc(sizeof *c);
     assert_non_null(c);
     cluster_open(c, 1, 1);
@@ -99,9 +96,8 @@ static void a_damaged_snapshot_is_named(void **state)
     cluster_end(c);
 }
 
-static void lost_metadata_is_named(void **state)
+static void lost_metadata_is_named(void **)
 {
-    (void)state;
     struct cluster *c = cluster_begin(1, 1);
     struct node *n = &c->nodes[0];
     cluster_commit(c, 20, 64, 8);
@@ -128,9 +124,8 @@ static void lost_metadata_is_named(void **state)
     cluster_end(c);
 }
 
-static void a_folder_is_used_by_one_at_a_time(void **state)
+static void a_folder_is_used_by_one_at_a_time(void **)
 {
-    (void)state;
     struct cluster *c = cluster_begin(1, 1);
     uint64_t term, index;
     struct errmsg msg = {};
@@ -140,9 +135,8 @@ static void a_folder_is_used_by_one_at_a_time(void **state)
     cluster_end(c);
 }
 
-static void a_survivor_becomes_a_cluster_of_one_that_the_others_join(void **state)
+static void a_survivor_becomes_a_cluster_of_one_that_the_others_join(void **)
 {
-    (void)state;
     struct cluster *c = cluster_begin(3, 3);
     cluster_commit(c, 200, 64, 16);
     WAIT(c, all_agree, 200);
@@ -263,9 +257,8 @@ static void end_small(struct cluster *c)
     cluster_end(c);
 }
 
-static void a_nearly_full_disk_refuses_with_a_line_that_names_it(void **state)
+static void a_nearly_full_disk_refuses_with_a_line_that_names_it(void **)
 {
-    (void)state;
     struct cluster *c = start_small(0, 40 * MIB);
     struct node *n = &c->nodes[0];
     cluster_commit(c, 50, 64, 8);
@@ -327,15 +320,13 @@ static void free_and_end(struct cluster *c)
     end_small(c);
 }
 
-static void a_member_on_a_full_disk_resumes_when_space_returns(void **state)
+static void a_member_on_a_full_disk_resumes_when_space_returns(void **)
 {
-    (void)state;
     free_and_end(start_and_fill());
 }
 
-static void a_member_restarts_on_a_full_disk_and_loses_nothing(void **state)
+static void a_member_restarts_on_a_full_disk_and_loses_nothing(void **)
 {
-    (void)state;
     struct cluster *c = start_and_fill();
     struct node *n = &c->nodes[0];
     char path[CLUSTER_PATH_BYTES_MAX + 16];

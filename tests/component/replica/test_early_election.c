@@ -36,10 +36,8 @@ struct net {
     uint64_t leader, term; /* the first ones */
 };
 
-static void on_send(void *data, uint64_t to, const char *address, bool bulk, struct bytes message)
+static void on_send(void *data, uint64_t to, const char *, bool, struct bytes message)
 {
-    (void)address;
-    (void)bulk;
     const struct node *from = data;
     struct net *n = from->net;
     assert_true(n->packets_count < PACKETS_MAX);
@@ -47,58 +45,39 @@ static void on_send(void *data, uint64_t to, const char *address, bool bulk, str
         (struct packet){from->id, to, mem_must(mem_dup(message.data, message.size)), message.size};
 }
 
-static void on_apply(void *data, uint64_t index, uint64_t term, struct bytes command)
+static void on_apply(void *, uint64_t, uint64_t, struct bytes)
 {
-    (void)data;
-    (void)index;
-    (void)term;
-    (void)command;
 }
 
-static void on_proposed(void *data, uint64_t ticket, struct status s, uint64_t index)
+static void on_proposed(void *, uint64_t, struct status, uint64_t)
 {
-    (void)data;
-    (void)ticket;
-    (void)s;
-    (void)index;
 }
 
-static void on_role(void *data, const struct replica_status *st)
+static void on_role(void *, const struct replica_status *)
 {
-    (void)data;
-    (void)st;
 }
 
-static void *on_pin(void *data)
+static void *on_pin(void *)
 {
-    (void)data;
     return NULL;
 }
 
-static struct status on_encode(void *data, const void *pin, struct parts *out)
+static struct status on_encode(void *, const void *, struct parts *)
 {
-    (void)data;
-    (void)pin;
-    (void)out;
     return status_of(STATUS_INTERNAL);
 }
 
-static void on_unpin(void *data, void *pin)
+static void on_unpin(void *, void *)
 {
-    (void)data;
-    (void)pin;
 }
 
-static struct status on_restore(void *data, struct bytes state)
+static struct status on_restore(void *, struct bytes)
 {
-    (void)data;
-    (void)state;
     return status_of(STATUS_CORRUPT);
 }
 
-static void on_fatal(void *data, const char *why)
+static void on_fatal(void *, const char *why)
 {
-    (void)data;
     fail_msg("%s", why);
 }
 
@@ -208,9 +187,8 @@ static void assert_one_election_within(struct net *n, uint64_t ms)
     assert_int_equal(term_of(n, leader_of(n)), n->term + 1);
 }
 
-static void a_dead_leader_is_replaced_long_before_the_timeout(void **state)
+static void a_dead_leader_is_replaced_long_before_the_timeout(void **)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         struct net *n = net_new(seed, seed % 2 == 0 ? 3 : 5, seed % 3 == 0);
         leader_dies(n);
@@ -223,9 +201,8 @@ static void a_dead_leader_is_replaced_long_before_the_timeout(void **state)
 }
 
 /* Whatever the delay, the two neither wait for a timeout nor split the vote. */
-static void followers_that_notice_at_different_times_elect_once(void **state)
+static void followers_that_notice_at_different_times_elect_once(void **)
 {
-    (void)state;
     for (uint64_t seed = 0; seed < 2 * SEEDS; seed++) {
         struct net *n = net_new(seed + 1, 3, 0);
         leader_dies(n);
@@ -237,9 +214,8 @@ static void followers_that_notice_at_different_times_elect_once(void **state)
     }
 }
 
-static void the_follower_with_the_longer_log_wins_out_of_turn(void **state)
+static void the_follower_with_the_longer_log_wins_out_of_turn(void **)
 {
-    (void)state;
     struct net *n = net_new(1, 3, 0);
     n->cut[n->leader][follower(n, 0)] = true;
     assert_true(status_is_ok(replica_propose(n->nodes[n->leader].replica, 1, bytes_of("x", 1))));
@@ -252,9 +228,8 @@ static void the_follower_with_the_longer_log_wins_out_of_turn(void **state)
     net_free(n);
 }
 
-static void beside_a_voter_that_notices_nothing_the_election_takes_one_timeout(void **state)
+static void beside_a_voter_that_notices_nothing_the_election_takes_one_timeout(void **)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         struct net *n = net_new(seed, 3, 0);
         leader_dies(n);
@@ -264,9 +239,8 @@ static void beside_a_voter_that_notices_nothing_the_election_takes_one_timeout(v
     }
 }
 
-static void a_reset_of_a_minority_changes_no_term(void **state)
+static void a_reset_of_a_minority_changes_no_term(void **)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         struct net *n = net_new(seed, seed % 2 == 0 ? 3 : 5, 0);
         for (uint64_t k = 0; k < n->count / 2; k++) {
@@ -288,9 +262,8 @@ static void a_reset_of_a_minority_changes_no_term(void **state)
 }
 
 /* The first follower has heard the leader again when the second one asks. */
-static void resets_one_after_the_other_change_no_term(void **state)
+static void resets_one_after_the_other_change_no_term(void **)
 {
-    (void)state;
     struct net *n = net_new(1, 3, 0);
     for (uint64_t k = 0; k < 20; k++) {
         notices(n, k % 2);
@@ -301,9 +274,8 @@ static void resets_one_after_the_other_change_no_term(void **state)
     net_free(n);
 }
 
-static void only_the_connections_to_the_leader_count(void **state)
+static void only_the_connections_to_the_leader_count(void **)
 {
-    (void)state;
     struct net *n = net_new(1, 3, 0);
     assert_false(replica_member_closed(n->nodes[follower(n, 0)].replica, follower(n, 1)));
     assert_false(replica_member_closed(n->nodes[n->leader].replica, follower(n, 0)));

@@ -84,9 +84,8 @@ static void assert_lock_is_free(const struct node *n)
     (void)close(lock);
 }
 
-static void a_wiped_folder_holds_nothing_and_waits(void **state)
+static void a_wiped_folder_holds_nothing_and_waits(void **)
 {
-    (void)state;
     struct node *n = stopped();
     struct errmsg msg = {};
     make_file(n, FOLDER_BALLAST);
@@ -104,9 +103,8 @@ static void a_wiped_folder_holds_nothing_and_waits(void **state)
     cluster_close(&cluster);
 }
 
-static void a_folder_in_use_is_not_wiped(void **state)
+static void a_folder_in_use_is_not_wiped(void **)
 {
-    (void)state;
     struct node *n = stopped();
     struct errmsg msg = {};
     node_start(n);
@@ -116,9 +114,8 @@ static void a_folder_in_use_is_not_wiped(void **state)
     cluster_close(&cluster);
 }
 
-static void wiping_removes_what_a_first_start_left(void **state)
+static void wiping_removes_what_a_first_start_left(void **)
 {
-    (void)state;
     struct node *n = stopped();
     struct errmsg msg = {};
     make_folder(n, FOLDER_STAGING);
@@ -129,9 +126,8 @@ static void wiping_removes_what_a_first_start_left(void **state)
     cluster_close(&cluster);
 }
 
-static void what_cannot_be_removed_is_told(void **state)
+static void what_cannot_be_removed_is_told(void **)
 {
-    (void)state;
     struct node *n = stopped();
     struct errmsg msg = {};
     make_folder(n, "strange");
@@ -142,9 +138,8 @@ static void what_cannot_be_removed_is_told(void **state)
     cluster_close(&cluster);
 }
 
-static void no_folder_waits_for_nothing(void **state)
+static void no_folder_waits_for_nothing(void **)
 {
-    (void)state;
     struct errmsg msg = {};
     assert_false(replica_folder_waits("/nonexistent"));
     assert_true(replica_folder_empty("/nonexistent"));
@@ -153,9 +148,8 @@ static void no_folder_waits_for_nothing(void **state)
 
 /* A wipe that was cut off leaves a log without metadata, which a staging folder excuses only on a
  * member's first start. */
-static void a_staging_folder_excuses_no_wiped_member(void **state)
+static void a_staging_folder_excuses_no_wiped_member(void **)
 {
-    (void)state;
     struct node *n = stopped();
     struct errmsg msg = {};
     make_folder(n, FOLDER_STAGING);
@@ -170,9 +164,8 @@ static void a_staging_folder_excuses_no_wiped_member(void **state)
     cluster_close(&cluster);
 }
 
-static void a_damaged_folder_is_not_recovered(void **state)
+static void a_damaged_folder_is_not_recovered(void **)
 {
-    (void)state;
     struct node *n = stopped();
     char path[CLUSTER_PATH_BYTES_MAX * 2];
     node_find_file(n, "0000000000000002-", path);
@@ -193,9 +186,8 @@ static void a_damaged_folder_is_not_recovered(void **state)
     cluster_close(&cluster);
 }
 
-static void a_folder_in_use_is_not_recovered(void **state)
+static void a_folder_in_use_is_not_recovered(void **)
 {
-    (void)state;
     struct node *n = stopped();
     node_start(n);
     const struct replica_config config = {.folder = n->folder, .id = n->id, .address = n->address};
@@ -215,9 +207,8 @@ static void make_file_at(const struct node *n, const char *name, int64_t time_s)
     assert_int_equal(utimensat(AT_FDCWD, path, times, 0), 0);
 }
 
-static void a_folder_is_as_old_as_its_newest_snapshot(void **state)
+static void a_folder_is_as_old_as_its_newest_snapshot(void **)
 {
-    (void)state;
     const int64_t now_s = 1800000000;
     cluster_open(&cluster, 1, 0);
     const struct node *n = &cluster.nodes[0];

@@ -98,9 +98,8 @@ static const struct {
 };
 
 /* A seed finds something without the cure, and nothing with it. */
-static void each_cure_is_needed(void **state)
+static void each_cure_is_needed(void **)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof seeds / sizeof seeds[0]; i++) {
         struct raft_chaos_options options = {.seed = seeds[i].seed,
                                              .faults = raft_chaos_faults(seeds[i].faults)};
@@ -129,65 +128,42 @@ static void on_role(void *data, const struct replica_status *st)
     *led = st->leader ? st->term : *led;
 }
 
-static void no_command(void *data, uint64_t index, uint64_t term, struct bytes command)
+static void no_command(void *, uint64_t, uint64_t, struct bytes)
 {
-    (void)data;
-    (void)index;
-    (void)term;
-    (void)command;
     fail_msg("nobody has proposed anything");
 }
 
-static void no_answer(void *data, uint64_t ticket, struct status s, uint64_t index)
+static void no_answer(void *, uint64_t, struct status, uint64_t)
 {
-    (void)data;
-    (void)ticket;
-    (void)s;
-    (void)index;
     fail_msg("nobody has proposed anything");
 }
 
-static void no_message(void *data, uint64_t member_id, const char *address, bool bulk,
-                       struct bytes message)
+static void no_message(void *, uint64_t, const char *, bool, struct bytes)
 {
-    (void)data;
-    (void)member_id;
-    (void)address;
-    (void)bulk;
-    (void)message;
     fail_msg("there is nobody else");
 }
 
-static void *no_pin(void *data)
+static void *no_pin(void *)
 {
-    (void)data;
     return NULL;
 }
 
-static struct status no_encoding(void *data, const void *pin, struct parts *out)
+static struct status no_encoding(void *, const void *, struct parts *)
 {
-    (void)data;
-    (void)pin;
-    (void)out;
     return status_of(STATUS_NOMEM);
 }
 
-static void no_unpin(void *data, void *pin)
+static void no_unpin(void *, void *)
 {
-    (void)data;
-    (void)pin;
 }
 
-static struct status no_state(void *data, struct bytes state)
+static struct status no_state(void *, struct bytes)
 {
-    (void)data;
-    (void)state;
     return status_of(STATUS_CORRUPT);
 }
 
-static void on_fatal(void *data, const char *why)
+static void on_fatal(void *, const char *why)
 {
-    (void)data;
     fail_msg("%s", why);
 }
 
@@ -227,9 +203,8 @@ static void lives_of_one(uint32_t cures_off, uint64_t led[2])
     sim_raft_free(w);
 }
 
-static void a_voter_alone_leads_in_a_new_term_after_each_start(void **state)
+static void a_voter_alone_leads_in_a_new_term_after_each_start(void **)
 {
-    (void)state;
     uint64_t led[2];
     lives_of_one(0, led);
     assert_int_not_equal(led[0], 0);
@@ -239,9 +214,8 @@ static void a_voter_alone_leads_in_a_new_term_after_each_start(void **state)
 }
 
 /* Its log is as a member of the same name has it while it catches up with a larger cluster. */
-static void a_voter_alone_does_not_lead_before_it_has_caught_up(void **state)
+static void a_voter_alone_does_not_lead_before_it_has_caught_up(void **)
 {
-    (void)state;
     const struct replica_member one = {.id = 1, .address = "h:1", .role = REPLICA_VOTER};
     struct replica_config config = {.id = 1, .address = "h:1", .catch_up_index = 2};
     struct sim_raft *w = sim_raft_new(1);
@@ -252,9 +226,8 @@ static void a_voter_alone_does_not_lead_before_it_has_caught_up(void **state)
     sim_raft_free(w);
 }
 
-static void cures_have_names(void **state)
+static void cures_have_names(void **)
 {
-    (void)state;
     for (unsigned i = 0; i < GUARD_CURES; i++) {
         assert_int_equal(guard_cure_find(guard_cure_name(i)), 1U << i);
     }

@@ -80,40 +80,35 @@ static int base_append(struct raft_io *io, struct raft_io_append *req,
     return 0;
 }
 
-static int base_truncate(struct raft_io *io, raft_index index)
+static int base_truncate(struct raft_io *io, raft_index)
 {
-    (void)index;
     note(base_of(io), 't');
     return 0;
 }
 
-static int base_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *req,
-                    const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb)
+static int base_put(struct raft_io *io, unsigned, struct raft_io_snapshot_put *req,
+                    const struct raft_snapshot *, raft_io_snapshot_put_cb cb)
 {
     struct base *b = base_of(io);
-    (void)trailing;
-    (void)snapshot;
     note(b, 'p');
     b->put = req;
     b->put_cb = cb;
     return 0;
 }
 
-static int base_send(struct raft_io *io, struct raft_io_send *req,
-                     const struct raft_message *message, raft_io_send_cb cb)
+static int base_send(struct raft_io *io, struct raft_io_send *req, const struct raft_message *,
+                     raft_io_send_cb cb)
 {
     struct base *b = base_of(io);
-    (void)message;
     b->sent = true;
     b->send_req = req;
     b->send_cb = cb;
     return 0;
 }
 
-static void on_fatal(void *data, const char *why)
+static void on_fatal(void *data, const char *)
 {
     struct base *b = data;
-    (void)why;
     b->fatal = true;
 }
 
@@ -124,9 +119,8 @@ static void on_append(struct raft_io_append *req, int status)
     b->done++;
 }
 
-static void on_close(struct raft_io *io)
+static void on_close(struct raft_io *)
 {
-    (void)io;
 }
 
 static void end_append(struct base *b, size_t i, int status)
@@ -148,10 +142,9 @@ static void base_close(struct raft_io *io, raft_io_close_cb cb)
     cb(io);
 }
 
-static void on_put(struct raft_io_snapshot_put *req, int status)
+static void on_put(struct raft_io_snapshot_put *req, int)
 {
     struct base *b = req->data;
-    (void)status;
     b->done++;
 }
 
@@ -191,16 +184,14 @@ static void replace_during_snapshot(uint32_t cures_off, const char *before, cons
     guard_end(&b.guard);
 }
 
-static void serial_truncates_after_a_snapshot(void **state)
+static void serial_truncates_after_a_snapshot(void **)
 {
-    (void)state;
     replace_during_snapshot(0, "p", "pta");
     replace_during_snapshot(GUARD_SERIAL, "pta", "pta");
 }
 
-static void serial_stores_a_snapshot_after_a_truncation(void **state)
+static void serial_stores_a_snapshot_after_a_truncation(void **)
 {
-    (void)state;
     struct base b;
     base_init(&b, GUARD_MERGE);
     struct raft_snapshot snapshot = {.index = 5, .term = 1};
@@ -222,9 +213,8 @@ static void serial_stores_a_snapshot_after_a_truncation(void **state)
     guard_end(&b.guard);
 }
 
-static void zero_leaves_nothing_of_the_heap_in_a_barrier(void **state)
+static void zero_leaves_nothing_of_the_heap_in_a_barrier(void **)
 {
-    (void)state;
     for (unsigned off = 0; off < 2; off++) {
         struct base b;
         base_init(&b, off == 0 ? 0 : GUARD_ZERO);
@@ -238,9 +228,8 @@ static void zero_leaves_nothing_of_the_heap_in_a_barrier(void **state)
     }
 }
 
-static void send_does_not_keep_a_transfers_request(void **state)
+static void send_does_not_keep_a_transfers_request(void **)
 {
-    (void)state;
     for (unsigned off = 0; off < 2; off++) {
         struct base b;
         base_init(&b, off == 0 ? 0 : GUARD_SEND);
@@ -252,9 +241,8 @@ static void send_does_not_keep_a_transfers_request(void **state)
     }
 }
 
-static void fatal_tells_nothing_after_the_first_failed_write(void **state)
+static void fatal_tells_nothing_after_the_first_failed_write(void **)
 {
-    (void)state;
     struct base b;
     base_init(&b, GUARD_MERGE);
     struct raft_entry entry = {.term = 2, .type = RAFT_COMMAND};
@@ -320,9 +308,8 @@ static void assert_append(const struct base *b, size_t append, const char *reque
     }
 }
 
-static void merge_gives_the_base_what_waits_as_one_append(void **state)
+static void merge_gives_the_base_what_waits_as_one_append(void **)
 {
-    (void)state;
     struct base b;
     append_some(&b, 4, GUARD_MERGE);
     assert_string_equal(b.calls, "aaaa");
@@ -344,9 +331,8 @@ static void merge_gives_the_base_what_waits_as_one_append(void **state)
     guard_end(&b.guard);
 }
 
-static void merge_tells_of_each_append_in_its_order(void **state)
+static void merge_tells_of_each_append_in_its_order(void **)
 {
-    (void)state;
     struct base b;
     append_some(&b, 4, 0);
     assert_int_equal(b.guard.unfinished, 4);
@@ -378,9 +364,8 @@ static void on_told_append(struct raft_io_append *req, int status)
     append_one(b, (size_t)(req - b->requests) + 4);
 }
 
-static void merge_takes_what_libraft_appends_while_it_is_told(void **state)
+static void merge_takes_what_libraft_appends_while_it_is_told(void **)
 {
-    (void)state;
     struct base b;
     base_init(&b, 0);
     for (size_t i = 0; i < 3; i++) {
@@ -403,9 +388,8 @@ static void merge_takes_what_libraft_appends_while_it_is_told(void **state)
 }
 
 /* Another leader's entries replace two of three that wait; one of the two is part of an append. */
-static void merge_leaves_a_truncation_where_it_is(void **state)
+static void merge_leaves_a_truncation_where_it_is(void **)
 {
-    (void)state;
     struct base b;
     append_some(&b, 4, 0);
     struct raft_io *io = &b.guard.io;
@@ -431,9 +415,8 @@ static void merge_leaves_a_truncation_where_it_is(void **state)
     guard_end(&b.guard);
 }
 
-static void merge_leaves_the_second_truncation_behind_the_first(void **state)
+static void merge_leaves_the_second_truncation_behind_the_first(void **)
 {
-    (void)state;
     struct base b;
     append_some(&b, 2, 0);
     struct raft_io *io = &b.guard.io;
@@ -454,9 +437,8 @@ static void merge_leaves_the_second_truncation_behind_the_first(void **state)
     guard_end(&b.guard);
 }
 
-static void merge_lets_a_snapshot_of_the_own_state_by(void **state)
+static void merge_lets_a_snapshot_of_the_own_state_by(void **)
 {
-    (void)state;
     struct base b;
     append_some(&b, 2, 0);
     struct raft_snapshot snapshot = {.index = 5, .term = 1};
@@ -473,9 +455,8 @@ static void merge_lets_a_snapshot_of_the_own_state_by(void **state)
     guard_end(&b.guard);
 }
 
-static void merge_installs_a_snapshot_after_what_waits(void **state)
+static void merge_installs_a_snapshot_after_what_waits(void **)
 {
-    (void)state;
     struct base b;
     append_some(&b, 3, 0);
     struct raft_snapshot snapshot = {.index = 50, .term = 1};
@@ -496,9 +477,8 @@ static void merge_installs_a_snapshot_after_what_waits(void **state)
 }
 
 /* One append of several fails; more wait behind it. */
-static void a_merged_append_that_fails_is_held_in_order(void **state)
+static void a_merged_append_that_fails_is_held_in_order(void **)
 {
-    (void)state;
     struct base b;
     append_some(&b, 3, 0);
     end_append(&b, 0, 0);
@@ -520,9 +500,8 @@ static void a_merged_append_that_fails_is_held_in_order(void **state)
     guard_end(&b.guard);
 }
 
-static void without_fatal_each_of_a_merged_append_fails(void **state)
+static void without_fatal_each_of_a_merged_append_fails(void **)
 {
-    (void)state;
     struct base b;
     append_some(&b, 3, GUARD_FATAL);
     end_append(&b, 0, 0);
@@ -534,9 +513,8 @@ static void without_fatal_each_of_a_merged_append_fails(void **state)
     guard_end(&b.guard);
 }
 
-static void closing_lets_go_of_what_is_merged_and_of_what_waits(void **state)
+static void closing_lets_go_of_what_is_merged_and_of_what_waits(void **)
 {
-    (void)state;
     struct base b;
     append_some(&b, 3, 0);
     end_append(&b, 0, 0);
@@ -579,9 +557,8 @@ static unsigned merged_of(const unsigned *counts, const uint64_t *bytes, size_t 
     return merged;
 }
 
-static void merge_stops_at_so_many_entries(void **state)
+static void merge_stops_at_so_many_entries(void **)
 {
-    (void)state;
     static const uint64_t bytes[3] = {ENTRY_BYTES, ENTRY_BYTES, ENTRY_BYTES};
     const unsigned fit[3] = {GUARD_MERGE_ENTRIES_MAX - 2, 1, 1};
     const unsigned over[3] = {GUARD_MERGE_ENTRIES_MAX - 1, 1, 1};
@@ -591,9 +568,8 @@ static void merge_stops_at_so_many_entries(void **state)
     assert_int_equal(merged_of(large, bytes, 2), GUARD_MERGE_ENTRIES_MAX);
 }
 
-static void merge_stops_at_so_many_bytes(void **state)
+static void merge_stops_at_so_many_bytes(void **)
 {
-    (void)state;
     static const unsigned counts[3] = {1, 1, 1};
     const uint64_t fit[3] = {GUARD_MERGE_BYTES_MAX - 16, 8, 8};
     const uint64_t over[3] = {GUARD_MERGE_BYTES_MAX - 8, 8, 8};
@@ -603,9 +579,8 @@ static void merge_stops_at_so_many_bytes(void **state)
     assert_int_equal(merged_of(counts, large, 3), 1);
 }
 
-static void without_memory_the_oldest_append_goes_alone(void **state)
+static void without_memory_the_oldest_append_goes_alone(void **)
 {
-    (void)state;
     struct base b;
     append_some(&b, 4, 0);
     end_append(&b, 0, 0);
@@ -635,10 +610,9 @@ struct disk {
     bool failed;
 };
 
-static void on_disk_fatal(void *data, const char *why)
+static void on_disk_fatal(void *data, const char *)
 {
     struct disk *d = data;
-    (void)why;
     d->failed = true;
 }
 
@@ -783,9 +757,8 @@ static bool disk_is_right(disk_step write, disk_step read, uint32_t cures_off)
     return right;
 }
 
-static void serial_keeps_raft_uvs_disk_going(void **state)
+static void serial_keeps_raft_uvs_disk_going(void **)
 {
-    (void)state;
     assert_true(disk_is_right(disk_replaces_during_snapshot, disk_was_replaced, 0));
     assert_false(disk_is_right(disk_replaces_during_snapshot, disk_was_replaced, GUARD_SERIAL));
 }
@@ -838,9 +811,8 @@ static bool disk_has_many(const char *folder, uint32_t cures_off)
     return true;
 }
 
-static void merged_appends_are_found_again_on_raft_uvs_disk(void **state)
+static void merged_appends_are_found_again_on_raft_uvs_disk(void **)
 {
-    (void)state;
     assert_true(disk_is_right(disk_takes_many, disk_has_many, 0));
 }
 

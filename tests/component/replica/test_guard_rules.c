@@ -53,12 +53,10 @@ static const char *address_of(uint64_t id)
     return all[id];
 }
 
-static void on_send(void *data, uint64_t to, const char *address, bool bulk, struct bytes message)
+static void on_send(void *data, uint64_t to, const char *, bool, struct bytes message)
 {
     struct rig *g = data;
     struct wire_message m;
-    (void)address;
-    (void)bulk;
     assert_int_equal(wire_decode(message, &m).code, STATUS_OK);
     struct sent s = {.to = to, .type = m.type};
     if (m.type == WIRE_APPEND_RESULT) {
@@ -82,26 +80,18 @@ static void on_send(void *data, uint64_t to, const char *address, bool bulk, str
     }
 }
 
-static void on_apply(void *data, uint64_t index, uint64_t term, struct bytes command)
+static void on_apply(void *data, uint64_t index, uint64_t, struct bytes)
 {
     struct rig *g = data;
-    (void)term;
-    (void)command;
     g->applied = index;
 }
 
-static void on_proposed(void *data, uint64_t ticket, struct status s, uint64_t index)
+static void on_proposed(void *, uint64_t, struct status, uint64_t)
 {
-    (void)data;
-    (void)ticket;
-    (void)s;
-    (void)index;
 }
 
-static void on_role(void *data, const struct replica_status *st)
+static void on_role(void *, const struct replica_status *)
 {
-    (void)data;
-    (void)st;
 }
 
 static void *on_pin(void *data)
@@ -109,31 +99,26 @@ static void *on_pin(void *data)
     return data;
 }
 
-static struct status on_encode(void *data, const void *pin, struct parts *out)
+static struct status on_encode(void *data, const void *, struct parts *out)
 {
-    (void)pin;
     const struct rig *g = data;
     return buffer_append(parts_next(out), &g->applied, sizeof g->applied);
 }
 
-static void on_unpin(void *data, void *pin)
+static void on_unpin(void *, void *)
 {
-    (void)data;
-    (void)pin;
 }
 
-static struct status on_restore(void *data, struct bytes state)
+static struct status on_restore(void *data, struct bytes)
 {
     struct rig *g = data;
-    (void)state;
     g->restored++;
     return status_ok();
 }
 
-static void on_fatal(void *data, const char *why)
+static void on_fatal(void *data, const char *)
 {
     struct rig *g = data;
-    (void)why;
     g->fatal = true;
 }
 
@@ -354,9 +339,8 @@ static uint64_t acknowledged_for_a_heartbeat(uint32_t cures_off)
     return last;
 }
 
-static void clamp_acknowledges_only_what_was_compared(void **state)
+static void clamp_acknowledges_only_what_was_compared(void **)
 {
-    (void)state;
     assert_int_equal(acknowledged_for_a_heartbeat(0), 1);
     assert_int_equal(acknowledged_for_a_heartbeat(GUARD_CLAMP), 6);
 }
@@ -375,9 +359,8 @@ static uint64_t committed_for_a_heartbeat(uint32_t cures_off)
     return committed;
 }
 
-static void clamp_commits_only_what_was_compared(void **state)
+static void clamp_commits_only_what_was_compared(void **)
 {
-    (void)state;
     assert_int_equal(committed_for_a_heartbeat(0), 1);
     assert_int_equal(committed_for_a_heartbeat(GUARD_CLAMP), 4);
 }
@@ -400,9 +383,8 @@ static bool acknowledged_to_the_new_leader(uint32_t cures_off)
     return wrong;
 }
 
-static void stale_writes_are_not_acknowledged_to_a_new_leader(void **state)
+static void stale_writes_are_not_acknowledged_to_a_new_leader(void **)
 {
-    (void)state;
     assert_false(acknowledged_to_the_new_leader(0));
     assert_true(acknowledged_to_the_new_leader(GUARD_STALE));
 }
@@ -425,9 +407,8 @@ static uint64_t committed_of_an_older_term(uint32_t cures_off)
     return committed;
 }
 
-static void hold_commits_nothing_of_older_terms_by_counting(void **state)
+static void hold_commits_nothing_of_older_terms_by_counting(void **)
 {
-    (void)state;
     assert_int_equal(committed_of_an_older_term(0), 1);
     assert_int_equal(committed_of_an_older_term(GUARD_HOLD), 2);
 }
@@ -451,9 +432,8 @@ static bool candidate_during_own_writes(uint32_t cures_off)
     return asked;
 }
 
-static void tick_makes_no_candidate_of_a_server_that_writes(void **state)
+static void tick_makes_no_candidate_of_a_server_that_writes(void **)
 {
-    (void)state;
     assert_false(candidate_during_own_writes(0));
     assert_true(candidate_during_own_writes(GUARD_TICK));
 }
@@ -477,9 +457,8 @@ static bool takes_over_during_own_writes(uint32_t cures_off)
     return early;
 }
 
-static void tick_lets_a_transfer_wait_for_own_writes(void **state)
+static void tick_lets_a_transfer_wait_for_own_writes(void **)
 {
-    (void)state;
     assert_false(takes_over_during_own_writes(0));
     assert_true(takes_over_during_own_writes(GUARD_TICK));
 }
@@ -505,9 +484,8 @@ static void heartbeat_during_installation(uint32_t cures_off)
     rig_close(&g);
 }
 
-static void an_installation_is_not_disturbed_by_a_heartbeat(void **state)
+static void an_installation_is_not_disturbed_by_a_heartbeat(void **)
 {
-    (void)state;
     heartbeat_during_installation(0);
 }
 
@@ -542,9 +520,8 @@ static bool votes_twice(uint32_t cures_off)
     return twice;
 }
 
-static void vote_is_one_a_term_in_a_transfer_too(void **state)
+static void vote_is_one_a_term_in_a_transfer_too(void **)
 {
-    (void)state;
     assert_false(votes_twice(0));
     assert_true(votes_twice(GUARD_VOTE));
 }
@@ -574,9 +551,8 @@ static bool entries_from_the_first_on_uncured(void)
     return entries_from_the_first_on(GUARD_PREFIX);
 }
 
-static void prefix_is_not_appended_again(void **state)
+static void prefix_is_not_appended_again(void **)
 {
-    (void)state;
     assert_true(entries_from_the_first_on(0));
     assert_false(in_child(entries_from_the_first_on_uncured));
 }
@@ -609,9 +585,8 @@ static bool entries_come_again_uncured(void)
     return entries_come_again(GUARD_AGAIN);
 }
 
-static void again_counts_and_frees_each_entry_once(void **state)
+static void again_counts_and_frees_each_entry_once(void **)
 {
-    (void)state;
     assert_true(entries_come_again(0));
     assert_false(in_child(entries_come_again_uncured));
 }
@@ -632,9 +607,8 @@ static enum status_code start_after_rot(uint32_t cures_off)
     return s.code;
 }
 
-static void mark_stops_a_server_whose_disk_has_lost_entries(void **state)
+static void mark_stops_a_server_whose_disk_has_lost_entries(void **)
 {
-    (void)state;
     assert_int_equal(start_after_rot(0), STATUS_CORRUPT);
     assert_int_equal(start_after_rot(GUARD_MARK), STATUS_OK);
 }
@@ -657,9 +631,8 @@ static bool votes_against_a_silent_leader(uint32_t cures_off)
     return granted;
 }
 
-static void ballot_is_not_refused_for_a_silent_leader(void **state)
+static void ballot_is_not_refused_for_a_silent_leader(void **)
 {
-    (void)state;
     assert_true(votes_against_a_silent_leader(0));
     assert_false(votes_against_a_silent_leader(GUARD_BALLOT));
 }
@@ -681,9 +654,8 @@ static uint64_t term_after_a_pre_vote(uint32_t cures_off)
     return term;
 }
 
-static void prevote_lets_a_candidate_catch_up_in_terms(void **state)
+static void prevote_lets_a_candidate_catch_up_in_terms(void **)
 {
-    (void)state;
     assert_int_equal(term_after_a_pre_vote(0), 6);
     assert_int_equal(term_after_a_pre_vote(GUARD_PREVOTE), 1);
 }
@@ -746,9 +718,8 @@ static uint64_t asked_after_a_snapshot(uint32_t cures_off, uint64_t *snapshot)
     return asked;
 }
 
-static void arrived_asks_whether_a_snapshot_is_installed(void **state)
+static void arrived_asks_whether_a_snapshot_is_installed(void **)
 {
-    (void)state;
     uint64_t snapshot = 0;
     uint64_t asked = asked_after_a_snapshot(0, &snapshot);
     assert_int_equal(asked, snapshot);
@@ -756,9 +727,8 @@ static void arrived_asks_whether_a_snapshot_is_installed(void **state)
     assert_true(asked > snapshot);
 }
 
-static void arrived_goes_on_sending_while_it_is_not_installed(void **state)
+static void arrived_goes_on_sending_while_it_is_not_installed(void **)
 {
-    (void)state;
     struct rig g;
     uint64_t snapshot = lead_and_send_a_snapshot(&g, 0);
     give_refusal(&g, 3, snapshot, 1);

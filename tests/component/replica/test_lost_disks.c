@@ -15,9 +15,8 @@
 
 enum { SEEDS = 60 };
 
-static void the_survivors_log_stays_recoverable(void **state)
+static void the_survivors_log_stays_recoverable(void **)
 {
-    (void)state;
     unsigned second_bootstraps = 0;
     for (unsigned seed = 1; seed <= SEEDS; seed++) {
         struct lost_disks_result r;
@@ -32,9 +31,8 @@ static void the_survivors_log_stays_recoverable(void **state)
     assert_in_range(second_bootstraps, 1, SEEDS - 1);
 }
 
-static void without_ids_a_survivor_takes_foreign_commands(void **state)
+static void without_ids_a_survivor_takes_foreign_commands(void **)
 {
-    (void)state;
     struct lost_disks_result r = {.failure = ""};
     for (unsigned seed = 1; seed <= SEEDS && strstr(r.failure, "another bootstrap") == NULL;
          seed++) {
@@ -44,9 +42,8 @@ static void without_ids_a_survivor_takes_foreign_commands(void **state)
 }
 
 /* In this seed the leader takes a snapshot while it begins to send one, and the answer is lost. */
-static void a_member_is_added_while_the_leader_takes_a_snapshot(void **state)
+static void a_member_is_added_while_the_leader_takes_a_snapshot(void **)
 {
-    (void)state;
     struct lost_disks_result r;
     lost_disks_run(&(struct lost_disks_options){.seed = 2490}, &r);
     assert_string_equal(r.failure, "");

@@ -9,33 +9,29 @@
 
 enum { AFTER = 60000 };
 
-static void off_by_default(void **state)
+static void off_by_default(void **)
 {
-    (void)state;
     const struct policy_member m[] = {{true, 0}, {true, 0}, {true, UINT64_MAX}};
     assert_int_equal(members_policy_dead(m, 3, 0), -1);
 }
 
-static void dead_at_the_boundary(void **state)
+static void dead_at_the_boundary(void **)
 {
-    (void)state;
     struct policy_member m[] = {{true, 0}, {true, 0}, {true, AFTER - 1}};
     assert_int_equal(members_policy_dead(m, 3, AFTER), -1);
     m[2].silent_ms = AFTER;
     assert_int_equal(members_policy_dead(m, 3, AFTER), 2);
 }
 
-static void the_longest_silent_goes_first(void **state)
+static void the_longest_silent_goes_first(void **)
 {
-    (void)state;
     const struct policy_member m[] = {
         {true, 0}, {true, AFTER}, {true, 0}, {true, 2 * AFTER}, {true, 0}};
     assert_int_equal(members_policy_dead(m, 5, AFTER), 3);
 }
 
-static void never_below_a_majority_of_those_that_remain(void **state)
+static void never_below_a_majority_of_those_that_remain(void **)
 {
-    (void)state;
     /* Two of four live: of the three that would remain, a majority; of five, two are none. */
     const struct policy_member four[] = {{true, 0}, {true, 0}, {true, AFTER}, {true, AFTER}};
     assert_int_equal(members_policy_dead(four, 4, AFTER), 2);
@@ -48,16 +44,14 @@ static void never_below_a_majority_of_those_that_remain(void **state)
     assert_int_equal(members_policy_dead(one, 1, AFTER), -1);
 }
 
-static void a_dead_standby_goes_too(void **state)
+static void a_dead_standby_goes_too(void **)
 {
-    (void)state;
     const struct policy_member m[] = {{true, 0}, {true, 0}, {true, 0}, {false, AFTER}};
     assert_int_equal(members_policy_dead(m, 4, AFTER), 3);
 }
 
-static void asks_are_further_apart_each_time(void **state)
+static void asks_are_further_apart_each_time(void **)
 {
-    (void)state;
     assert_int_equal(members_policy_ask_ms(1), MEMBERS_ASK_MS_MIN);
     assert_int_equal(members_policy_ask_ms(2), 2 * MEMBERS_ASK_MS_MIN);
     assert_int_equal(members_policy_ask_ms(5), 16 * MEMBERS_ASK_MS_MIN);

@@ -25,9 +25,8 @@ static struct node *a_follower(struct cluster *c)
     return NULL;
 }
 
-static void three_replicas_elect_and_apply_the_same_sequence(void **state)
+static void three_replicas_elect_and_apply_the_same_sequence(void **)
 {
-    (void)state;
     struct cluster *c = cluster_begin(3, 3);
     cluster_commit(c, 1000, 256, 64);
     WAIT(c, all_agree, 1000);
@@ -37,9 +36,8 @@ static void three_replicas_elect_and_apply_the_same_sequence(void **state)
     cluster_end(c);
 }
 
-static void a_single_voter_commits_alone(void **state)
+static void a_single_voter_commits_alone(void **)
 {
-    (void)state;
     struct cluster *c = cluster_begin(1, 1);
     cluster_commit(c, 100, 3, 10);
     node_stop(&c->nodes[0]);
@@ -48,9 +46,8 @@ static void a_single_voter_commits_alone(void **state)
     cluster_end(c);
 }
 
-static void commands_of_every_length_come_back_unchanged(void **state)
+static void commands_of_every_length_come_back_unchanged(void **)
 {
-    (void)state;
     struct cluster *c = cluster_begin(3, 3);
     for (size_t size = 0; size <= 17; size++) {
         cluster_commit(c, 1, size, 1);
@@ -60,9 +57,8 @@ static void commands_of_every_length_come_back_unchanged(void **state)
     cluster_end(c);
 }
 
-static void followers_refuse_proposals(void **state)
+static void followers_refuse_proposals(void **)
 {
-    (void)state;
     struct cluster *c = cluster_begin(3, 3);
     struct node *follower = a_follower(c);
     uint64_t ticket;
@@ -76,9 +72,8 @@ static bool follower_knows_leader(struct cluster *c, uint64_t id)
     return leader != NULL && c->nodes[id - 1].role.leader_id == leader->id;
 }
 
-static void followers_are_told_the_leader(void **state)
+static void followers_are_told_the_leader(void **)
 {
-    (void)state;
     struct cluster *c = cluster_begin(3, 3);
     struct node *follower = a_follower(c);
     WAIT(c, follower_knows_leader, follower->id);
@@ -88,9 +83,8 @@ static void followers_are_told_the_leader(void **state)
     cluster_end(c);
 }
 
-static void oversized_commands_are_over_the_limit(void **state)
+static void oversized_commands_are_over_the_limit(void **)
 {
-    (void)state;
     struct cluster *c = cluster_begin(1, 1);
     struct node *leader = cluster_wait_leader(c);
     uint64_t ticket;
@@ -100,9 +94,8 @@ static void oversized_commands_are_over_the_limit(void **state)
     cluster_end(c);
 }
 
-static void proposals_over_the_limit_are_refused_and_the_rest_commit(void **state)
+static void proposals_over_the_limit_are_refused_and_the_rest_commit(void **)
 {
-    (void)state;
     struct cluster *c = cluster_begin(1, 1);
     struct node *leader = cluster_wait_leader(c);
     uint64_t ticket;
@@ -116,9 +109,8 @@ static void proposals_over_the_limit_are_refused_and_the_rest_commit(void **stat
     cluster_end(c);
 }
 
-static void a_new_leader_follows_a_crash_and_the_old_one_catches_up_from_disk(void **state)
+static void a_new_leader_follows_a_crash_and_the_old_one_catches_up_from_disk(void **)
 {
-    (void)state;
     struct cluster *c = cluster_begin(3, 3);
     cluster_commit(c, 200, 100, 20);
     struct node *old = cluster_wait_leader(c);
@@ -131,9 +123,8 @@ static void a_new_leader_follows_a_crash_and_the_old_one_catches_up_from_disk(vo
     cluster_end(c);
 }
 
-static void a_restart_of_all_keeps_everything(void **state)
+static void a_restart_of_all_keeps_everything(void **)
 {
-    (void)state;
     struct cluster *c = cluster_begin(3, 3);
     cluster_commit(c, 300, 64, 30);
     WAIT(c, all_agree, 300);
@@ -156,9 +147,8 @@ static bool answered(struct cluster *c, uint64_t ticket)
     return c->answers[ticket].given;
 }
 
-static void proposals_in_flight_at_the_loss_of_leadership_are_unknown(void **state)
+static void proposals_in_flight_at_the_loss_of_leadership_are_unknown(void **)
 {
-    (void)state;
     struct cluster *c = cluster_begin(3, 3);
     struct node *old = cluster_wait_leader(c);
     cluster_isolate(c, old, true);
@@ -175,9 +165,8 @@ static void proposals_in_flight_at_the_loss_of_leadership_are_unknown(void **sta
     cluster_end(c);
 }
 
-static void closing_answers_what_is_in_flight(void **state)
+static void closing_answers_what_is_in_flight(void **)
 {
-    (void)state;
     struct cluster *c = cluster_begin(3, 3);
     struct node *leader = cluster_wait_leader(c);
     uint64_t ticket;
@@ -190,9 +179,8 @@ static void closing_answers_what_is_in_flight(void **state)
     cluster_end(c);
 }
 
-static void lost_and_reordered_messages_change_nothing(void **state)
+static void lost_and_reordered_messages_change_nothing(void **)
 {
-    (void)state;
     struct cluster *c = cluster_begin(3, 3);
     c->drop_every = 7;
     c->reorder_every = 5;
@@ -208,9 +196,8 @@ static void low_snapshots(struct cluster *c)
     c->config.snapshot_trailing = 16;
 }
 
-static void a_wiped_member_leaves_joins_again_and_gets_a_snapshot_in_parts(void **state)
+static void a_wiped_member_leaves_joins_again_and_gets_a_snapshot_in_parts(void **)
 {
-    (void)state;
     struct cluster *c = malloc(sizeof *c);
     assert_non_null(c);
     cluster_open(c, 3, 3);
@@ -237,9 +224,8 @@ static void a_wiped_member_leaves_joins_again_and_gets_a_snapshot_in_parts(void 
     cluster_end(c);
 }
 
-static void a_lagging_member_gets_a_snapshot_over_a_bad_network(void **state)
+static void a_lagging_member_gets_a_snapshot_over_a_bad_network(void **)
 {
-    (void)state;
     struct cluster *c = malloc(sizeof *c);
     assert_non_null(c);
     cluster_open(c, 3, 3);
@@ -259,9 +245,8 @@ static void a_lagging_member_gets_a_snapshot_over_a_bad_network(void **state)
     cluster_end(c);
 }
 
-static void a_restart_restores_the_snapshot_and_the_rest_of_the_log(void **state)
+static void a_restart_restores_the_snapshot_and_the_rest_of_the_log(void **)
 {
-    (void)state;
     struct cluster *c = malloc(sizeof *c);
     assert_non_null(c);
     cluster_open(c, 1, 1);
@@ -293,9 +278,8 @@ static enum replica_member_role role_of(struct node *at, uint64_t id)
     return REPLICA_SPARE;
 }
 
-static void a_member_is_added_promoted_and_removed(void **state)
+static void a_member_is_added_promoted_and_removed(void **)
 {
-    (void)state;
     struct cluster *c = cluster_begin(4, 3);
     cluster_commit(c, 50, 64, 8);
     struct node *added = &c->nodes[3];
@@ -315,9 +299,8 @@ static void a_member_is_added_promoted_and_removed(void **state)
     cluster_end(c);
 }
 
-static void adding_again_is_no_change_and_another_address_exists(void **state)
+static void adding_again_is_no_change_and_another_address_exists(void **)
 {
-    (void)state;
     struct cluster *c = cluster_begin(3, 3);
     struct replica_member m = member_of(a_follower(c), REPLICA_VOTER);
     do {
@@ -332,9 +315,8 @@ static void adding_again_is_no_change_and_another_address_exists(void **state)
     cluster_end(c);
 }
 
-static void changes_need_the_leader(void **state)
+static void changes_need_the_leader(void **)
 {
-    (void)state;
     struct cluster *c = cluster_begin(3, 3);
     replica_remove(a_follower(c)->replica, 1, change_answered, c);
     cluster_wait_change(c);
@@ -345,9 +327,8 @@ static void changes_need_the_leader(void **state)
     cluster_end(c);
 }
 
-static void removing_an_unknown_or_the_last_member_is_refused(void **state)
+static void removing_an_unknown_or_the_last_member_is_refused(void **)
 {
-    (void)state;
     struct cluster *c = cluster_begin(1, 1);
     struct node *leader = cluster_wait_leader(c);
     replica_remove(leader->replica, 9, change_answered, c);
@@ -365,9 +346,8 @@ static bool leads(struct cluster *c, uint64_t id)
     return leader != NULL && leader->id == id;
 }
 
-static void leadership_moves_to_the_member_named(void **state)
+static void leadership_moves_to_the_member_named(void **)
 {
-    (void)state;
     struct cluster *c = cluster_begin(3, 3);
     cluster_commit(c, 20, 64, 8);
     struct node *target = a_follower(c);
@@ -378,9 +358,8 @@ static void leadership_moves_to_the_member_named(void **state)
     cluster_end(c);
 }
 
-static void removing_the_leader_moves_leadership_first(void **state)
+static void removing_the_leader_moves_leadership_first(void **)
 {
-    (void)state;
     struct cluster *c = cluster_begin(3, 3);
     cluster_commit(c, 20, 64, 8);
     struct node *old = NULL;
@@ -413,9 +392,8 @@ static void remove_carefully(struct cluster *c, const struct node *but)
     } while (cluster_change_was_lost(c));
 }
 
-static void a_careful_removal_leaves_a_majority_that_answers(void **state)
+static void a_careful_removal_leaves_a_majority_that_answers(void **)
 {
-    (void)state;
     struct cluster *c = cluster_begin(3, 3);
     struct node *dead = a_follower(c);
     node_stop(dead);
@@ -435,10 +413,8 @@ static void a_careful_removal_leaves_a_majority_that_answers(void **state)
 static unsigned refusals;
 static unsigned grants;
 
-static void count_answer(void *data, struct status s, const char *message)
+static void count_answer(void *, struct status s, const char *)
 {
-    (void)data;
-    (void)message;
     if (s.code == STATUS_LIMIT) {
         refusals++;
     } else {
@@ -446,15 +422,13 @@ static void count_answer(void *data, struct status s, const char *message)
     }
 }
 
-static bool all_changes_answered(struct cluster *c, uint64_t n)
+static bool all_changes_answered(struct cluster *, uint64_t n)
 {
-    (void)c;
     return refusals + grants == n;
 }
 
-static void changes_over_the_limit_are_refused(void **state)
+static void changes_over_the_limit_are_refused(void **)
 {
-    (void)state;
     struct cluster *c = cluster_begin(1, 1);
     struct node *leader = cluster_wait_leader(c);
     refusals = 0;
@@ -467,9 +441,8 @@ static void changes_over_the_limit_are_refused(void **state)
     cluster_end(c);
 }
 
-static void malformed_messages_are_invalid_and_change_nothing(void **state)
+static void malformed_messages_are_invalid_and_change_nothing(void **)
 {
-    (void)state;
     struct cluster *c = cluster_begin(3, 3);
     cluster_commit(c, 10, 8, 5);
     struct node *n = a_follower(c);
@@ -496,9 +469,8 @@ static void malformed_messages_are_invalid_and_change_nothing(void **state)
     cluster_end(c);
 }
 
-static void a_vote_request_in_the_name_of_another_is_invalid(void **state)
+static void a_vote_request_in_the_name_of_another_is_invalid(void **)
 {
-    (void)state;
     struct cluster *c = cluster_begin(3, 3);
     struct node *n = a_follower(c);
     uint8_t vote[4 + 33] = {1, 3, 0, 0, 99};
@@ -510,9 +482,8 @@ static void a_vote_request_in_the_name_of_another_is_invalid(void **state)
     cluster_end(c);
 }
 
-static void a_second_bootstrap_is_refused(void **state)
+static void a_second_bootstrap_is_refused(void **)
 {
-    (void)state;
     struct cluster *c = cluster_begin(1, 1);
     struct replica_config config = c->config;
     config.folder = c->nodes[0].folder;
@@ -524,9 +495,8 @@ static void a_second_bootstrap_is_refused(void **state)
     cluster_end(c);
 }
 
-static void wrong_settings_are_invalid(void **state)
+static void wrong_settings_are_invalid(void **)
 {
-    (void)state;
     struct cluster *c = malloc(sizeof *c);
     assert_non_null(c);
     cluster_open(c, 1, 1);
@@ -539,9 +509,8 @@ static void wrong_settings_are_invalid(void **state)
     cluster_end(c);
 }
 
-static void a_folder_that_is_not_there_is_an_error(void **state)
+static void a_folder_that_is_not_there_is_an_error(void **)
 {
-    (void)state;
     struct cluster *c = malloc(sizeof *c);
     assert_non_null(c);
     cluster_open(c, 1, 0);
@@ -563,9 +532,8 @@ static void damage_snapshots(const struct node *n)
     assert_int_equal(system(command), 0);
 }
 
-static void a_damaged_snapshot_is_corrupt(void **state)
+static void a_damaged_snapshot_is_corrupt(void **)
 {
-    (void)state;
     struct cluster *c = malloc(sizeof *c);
     assert_non_null(c);
     cluster_open(c, 1, 1);
@@ -580,9 +548,8 @@ static void a_damaged_snapshot_is_corrupt(void **state)
     cluster_end(c);
 }
 
-static void a_snapshot_of_a_later_version_is_not_called_damaged(void **state)
+static void a_snapshot_of_a_later_version_is_not_called_damaged(void **)
 {
-    (void)state;
     struct cluster *c = malloc(sizeof *c);
     assert_non_null(c);
     cluster_open(c, 1, 1);
@@ -611,9 +578,8 @@ static void limit_file_bytes(rlim_t bytes)
     assert_int_equal(setrlimit(RLIMIT_FSIZE, &limit), 0);
 }
 
-static void a_full_disk_stops_the_replica_before_anything_is_acknowledged(void **state)
+static void a_full_disk_stops_the_replica_before_anything_is_acknowledged(void **)
 {
-    (void)state;
     struct cluster *c = malloc(sizeof *c);
     assert_non_null(c);
     cluster_open(c, 1, 1);
@@ -637,9 +603,8 @@ static void a_full_disk_stops_the_replica_before_anything_is_acknowledged(void *
     cluster_end(c);
 }
 
-static void a_snapshot_that_cannot_be_written_stops_the_replica(void **state)
+static void a_snapshot_that_cannot_be_written_stops_the_replica(void **)
 {
-    (void)state;
     struct cluster *c = malloc(sizeof *c);
     assert_non_null(c);
     cluster_open(c, 1, 1);

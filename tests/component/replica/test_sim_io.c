@@ -170,9 +170,8 @@ static void *on_snapshot_pin(void *data)
     return pin;
 }
 
-static struct status on_snapshot_encode(void *data, const void *pin, struct parts *out)
+static struct status on_snapshot_encode(void *, const void *pin, struct parts *out)
 {
-    (void)data;
     const struct pin *p = pin;
     struct buffer *part = parts_next(out);
     assert_non_null(part);
@@ -180,9 +179,8 @@ static struct status on_snapshot_encode(void *data, const void *pin, struct part
     return buffer_put_u64(part, p->hash);
 }
 
-static void on_snapshot_unpin(void *data, void *pin)
+static void on_snapshot_unpin(void *, void *pin)
 {
-    (void)data;
     free(pin);
 }
 
@@ -403,9 +401,8 @@ static uint64_t chaos(uint64_t seed, uint64_t *acknowledgements)
     return sum;
 }
 
-static void the_same_seed_gives_the_same_trace(void **state)
+static void the_same_seed_gives_the_same_trace(void **)
 {
-    (void)state;
     uint64_t acknowledgements[3];
     uint64_t first = chaos(11, &acknowledgements[0]);
     void *shift = malloc(12345); /* other addresses must not matter */
@@ -417,9 +414,8 @@ static void the_same_seed_gives_the_same_trace(void **state)
     assert_int_not_equal(first, other);
 }
 
-static void chaos_loses_nothing_acknowledged(void **state)
+static void chaos_loses_nothing_acknowledged(void **)
 {
-    (void)state;
     uint64_t seeds = 20;
     const char *more = getenv("SKEP_SIM_SEEDS");
     if (more != NULL) {
@@ -432,9 +428,8 @@ static void chaos_loses_nothing_acknowledged(void **state)
     }
 }
 
-static void crash_and_restart_keep_acknowledged_entries(void **state)
+static void crash_and_restart_keep_acknowledged_entries(void **)
 {
-    (void)state;
     struct sim *s = sim_open(5);
     run(s, 3000000);
     for (int i = 0; i < 100; i++) {
@@ -457,17 +452,15 @@ static void crash_and_restart_keep_acknowledged_entries(void **state)
     sim_close(s);
 }
 
-static void change_answered(void *data, struct status s, const char *message)
+static void change_answered(void *data, struct status s, const char *)
 {
-    (void)message;
     *(enum status_code *)data = s.code;
 }
 
 /* A member that has lost its disk has lost its votes and acknowledgements: it must leave before
  * it comes back. */
-static void a_wiped_member_leaves_joins_again_and_gets_a_snapshot(void **state)
+static void a_wiped_member_leaves_joins_again_and_gets_a_snapshot(void **)
 {
-    (void)state;
     struct sim *s = sim_open(6);
     run(s, 3000000);
     for (int i = 0; i < 1000; i++) {
@@ -502,9 +495,8 @@ static void node_closed(void *data)
     n->replica = NULL;
 }
 
-static void a_closed_replica_comes_back_from_its_disk(void **state)
+static void a_closed_replica_comes_back_from_its_disk(void **)
 {
-    (void)state;
     struct sim *s = sim_open(7);
     run(s, 3000000);
     for (int i = 0; i < 50; i++) {
@@ -524,9 +516,8 @@ static void a_closed_replica_comes_back_from_its_disk(void **state)
     sim_close(s);
 }
 
-static void a_failing_disk_is_fatal_and_the_others_go_on(void **state)
+static void a_failing_disk_is_fatal_and_the_others_go_on(void **)
 {
-    (void)state;
     struct sim *s = sim_open(8);
     run(s, 3000000);
     struct node *old = leader_of(s);
@@ -570,9 +561,8 @@ static uint64_t propose_until_refused(struct sim *s, size_t size, uint64_t most)
 
 enum { BULKY = 256 << 10, SLOW_US = 3 * 1000000, MIB = 1 << 20 };
 
-static void a_stalled_disk_refuses_proposals_until_it_goes_on(void **state)
+static void a_stalled_disk_refuses_proposals_until_it_goes_on(void **)
 {
-    (void)state;
     struct sim *s = sim_open(21);
     run(s, 3000000);
     struct node *leader = leader_of(s);
@@ -596,9 +586,8 @@ static void a_stalled_disk_refuses_proposals_until_it_goes_on(void **state)
     sim_close(s);
 }
 
-static void a_member_with_a_stalled_disk_holds_a_bounded_part_of_the_log(void **state)
+static void a_member_with_a_stalled_disk_holds_a_bounded_part_of_the_log(void **)
 {
-    (void)state;
     struct sim *s = sim_open(22);
     run(s, 3000000);
     struct node *leader = leader_of(s);
@@ -618,9 +607,8 @@ static void a_member_with_a_stalled_disk_holds_a_bounded_part_of_the_log(void **
     sim_close(s);
 }
 
-static void full_members_commit_reserved_commands_up_to_a_bound(void **state)
+static void full_members_commit_reserved_commands_up_to_a_bound(void **)
 {
-    (void)state;
     static const uint8_t command[BULKY];
     struct sim *s = sim_open(23);
     run(s, 3000000);
@@ -639,9 +627,8 @@ static void full_members_commit_reserved_commands_up_to_a_bound(void **state)
     sim_close(s);
 }
 
-static void a_member_runs_once(void **state)
+static void a_member_runs_once(void **)
 {
-    (void)state;
     struct sim *s = sim_open(9);
     struct replica *again;
     struct replica_config config = s->config;

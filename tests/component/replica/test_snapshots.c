@@ -43,9 +43,8 @@ static void end(struct cluster *c, struct gate *gate)
     gate_close(gate);
 }
 
-static void commands_commit_while_a_snapshot_is_being_encoded(void **state)
+static void commands_commit_while_a_snapshot_is_being_encoded(void **)
 {
-    (void)state;
     struct gate gate;
     gate_init(&gate);
     struct cluster *c = start(3, &gate);
@@ -65,9 +64,8 @@ static void commands_commit_while_a_snapshot_is_being_encoded(void **state)
     end(c, &gate);
 }
 
-static void a_restart_from_such_a_snapshot_loses_nothing(void **state)
+static void a_restart_from_such_a_snapshot_loses_nothing(void **)
 {
-    (void)state;
     struct gate gate;
     gate_init(&gate);
     struct cluster *c = start(1, &gate);
@@ -86,9 +84,8 @@ static void a_restart_from_such_a_snapshot_loses_nothing(void **state)
     end(c, &gate);
 }
 
-static void closing_waits_for_a_snapshot_that_is_being_encoded(void **state)
+static void closing_waits_for_a_snapshot_that_is_being_encoded(void **)
 {
-    (void)state;
     struct gate gate;
     gate_init(&gate);
     struct cluster *c = start(1, &gate);
@@ -113,9 +110,8 @@ static bool commit_until_snapshot(struct cluster *c, uint64_t id)
     return has_snapshot(c, id);
 }
 
-static void a_snapshot_that_fails_is_taken_again(void **state)
+static void a_snapshot_that_fails_is_taken_again(void **)
 {
-    (void)state;
     struct gate gate;
     gate_init(&gate);
     struct cluster *c = start(1, &gate);
@@ -129,9 +125,8 @@ static void a_snapshot_that_fails_is_taken_again(void **state)
     end(c, &gate);
 }
 
-static void repeated_failures_to_pin_are_logged_once(void **state)
+static void repeated_failures_to_pin_are_logged_once(void **)
 {
-    (void)state;
     static const char event[] = "cannot pin the state";
     char logged[8192] = "";
     AUTO_CLOSE int fd = memfd_create("log", MFD_CLOEXEC);
@@ -162,9 +157,8 @@ static bool commit_until_stored(struct cluster *c, uint64_t id)
     return replica_status(c->nodes[id - 1].replica).snapshot_index > 0;
 }
 
-static void one_for_its_age_that_fails_is_taken_again(void **state)
+static void one_for_its_age_that_fails_is_taken_again(void **)
 {
-    (void)state;
     struct gate gate;
     gate_init(&gate);
     struct cluster *c = start(1, &gate);
@@ -192,9 +186,8 @@ static bool is_fatal(struct cluster *c, uint64_t id)
 }
 
 /* Memory checkers see whether what was encoded is freed. */
-static void what_encodes_when_the_replica_fails_is_dropped(void **state)
+static void what_encodes_when_the_replica_fails_is_dropped(void **)
 {
-    (void)state;
     struct gate gate;
     gate_init(&gate);
     struct cluster *c = start(1, &gate);
@@ -214,9 +207,8 @@ static void what_encodes_when_the_replica_fails_is_dropped(void **state)
 }
 
 /* Nothing begins the next snapshot but another apply. */
-static void a_log_too_long_is_refused_only_while_a_snapshot_is_under_way(void **state)
+static void a_log_too_long_is_refused_only_while_a_snapshot_is_under_way(void **)
 {
-    (void)state;
     struct gate gate;
     gate_init(&gate);
     struct cluster *c = start(1, &gate);
@@ -306,9 +298,8 @@ static uint64_t most_snapshots(const struct cluster *c)
 
 /* One snapshot may be under way when the command comes; the next closes the command's segment, and
  * the two after it may keep and must remove that. The last one counted need not be stored yet. */
-static void an_entry_leaves_all_disks_though_nothing_follows(void **state)
+static void an_entry_leaves_all_disks_though_nothing_follows(void **)
 {
-    (void)state;
     struct cluster *c = start_quiet(3);
     uint64_t ticket;
     struct node *leader = cluster_wait_leader(c);
@@ -345,9 +336,8 @@ static void make_old(const struct node *n)
     assert_int_equal(utimensat(AT_FDCWD, segment, times, 0), 0);
 }
 
-static void a_restart_makes_the_log_no_younger(void **state)
+static void a_restart_makes_the_log_no_younger(void **)
 {
-    (void)state;
     struct cluster *c = cluster_begin(1, 1);
     struct node *n = &c->nodes[0];
     cluster_commit(c, 2, 64, 1);

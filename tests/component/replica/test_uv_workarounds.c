@@ -19,9 +19,8 @@
 
 static const unsigned long no_context = 0x5345;
 
-static void a_context_is_noted_and_ends(void **state)
+static void a_context_is_noted_and_ends(void **)
 {
-    (void)state;
     struct uv_workarounds ends = {.contexts_count = 0};
     uv_workarounds_enter();
     assert_int_equal(uv_workarounds_io_destroy(no_context), 0);
@@ -35,17 +34,15 @@ static void a_context_is_noted_and_ends(void **state)
     assert_int_equal(errno, EINVAL); /* the kernel was asked */
 }
 
-static void without_a_host_the_kernel_is_asked_at_once(void **state)
+static void without_a_host_the_kernel_is_asked_at_once(void **)
 {
-    (void)state;
     struct uv_workarounds ends;
     assert_int_equal(uv_workarounds_io_destroy(no_context), -EINVAL);
     assert_false(uv_workarounds_take(&ends));
 }
 
-static void over_the_limit_the_kernel_is_asked_at_once(void **state)
+static void over_the_limit_the_kernel_is_asked_at_once(void **)
 {
-    (void)state;
     struct uv_workarounds ends;
     uv_workarounds_enter();
     for (unsigned i = 0; i < UV_WORKAROUNDS_MAX; i++) {
@@ -61,11 +58,8 @@ static unsigned pieces;
 static int piece_error;
 
 /* In the place of libc's: counts, and fails when it is told to. */
-int sync_file_range(int fd, off64_t offset, off64_t count, unsigned flags)
+int sync_file_range(int, off64_t, off64_t count, unsigned)
 {
-    (void)fd;
-    (void)offset;
-    (void)flags;
     assert_int_equal(count, WRITE_BACK_PIECE_BYTES);
     pieces++;
     errno = piece_error;
@@ -75,11 +69,8 @@ int sync_file_range(int fd, off64_t offset, off64_t count, unsigned flags)
 static unsigned advices;
 
 /* Likewise: this one takes no advice. */
-int posix_fadvise(int fd, off_t offset, off_t count, int advice)
+int posix_fadvise(int, off_t, off_t, int advice)
 {
-    (void)fd;
-    (void)offset;
-    (void)count;
     assert_int_equal(advice, POSIX_FADV_DONTNEED);
     advices++;
     return EINVAL;
@@ -93,9 +84,8 @@ static int make_file(char path[])
     return fd;
 }
 
-static void a_large_file_is_written_back_piece_by_piece(void **state)
+static void a_large_file_is_written_back_piece_by_piece(void **)
 {
-    (void)state;
     char path[] = "/tmp/skep-ends.XXXXXX";
     int fd = make_file(path);
     pieces = 0;
@@ -114,9 +104,8 @@ static void a_large_file_is_written_back_piece_by_piece(void **state)
     assert_int_equal(unlink(path), 0);
 }
 
-static void what_is_allocated_for_a_segment_is_written(void **state)
+static void what_is_allocated_for_a_segment_is_written(void **)
 {
-    (void)state;
     char path[] = "/tmp/skep-ends.XXXXXX";
     static uint8_t data[UV_WORKAROUNDS_SEGMENT_BYTES], zeros[UV_WORKAROUNDS_SEGMENT_BYTES];
     const off_t bytes = UV_WORKAROUNDS_SEGMENT_BYTES;
@@ -142,9 +131,8 @@ static void on_appended(struct raft_io_append *request, int status)
     *(int *)request->data = status;
 }
 
-static void raft_uv_uses_the_replacements(void **state)
+static void raft_uv_uses_the_replacements(void **)
 {
-    (void)state;
     char folder[] = "/tmp/skep-ends.XXXXXX", path[64];
     uv_loop_t loop;
     struct raft_io io = {};
@@ -183,9 +171,8 @@ static void raft_uv_uses_the_replacements(void **state)
 int UvFsReadInto(uv_file fd, struct raft_buffer *buf, char *errmsg);
 
 /* The kernel returns a file of 2 GiB in parts. So does this socket, with far less memory. */
-static void a_read_continues_until_the_buffer_is_full(void **state)
+static void a_read_continues_until_the_buffer_is_full(void **)
 {
-    (void)state;
     char text[5] = "", errmsg[RAFT_ERRMSG_BUF_SIZE];
     struct raft_buffer buf = {text, 4};
     int fds[2];

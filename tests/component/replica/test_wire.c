@@ -42,9 +42,8 @@ static void assert_only_whole(const struct buffer *b)
 
 #define U64(v) (v), 0, 0, 0, 0, 0, 0, 0
 
-static void append_entries_keep_their_bytes(void **state)
+static void append_entries_keep_their_bytes(void **)
 {
-    (void)state;
     static const uint8_t golden[] = {
         1,      1,   0,   0,   U64(9), U64(4), U64(3), U64(2), 2,  0, 0,  0, /* head, count */
         U64(8), 1,   8,   0,   0,      0,      U64(9), 2,      16, 0, 0,  0, /* entry heads */
@@ -81,9 +80,8 @@ static void append_entries_keep_their_bytes(void **state)
     buffer_close(&b);
 }
 
-static void a_heartbeat_keeps_its_bytes(void **state)
+static void a_heartbeat_keeps_its_bytes(void **)
 {
-    (void)state;
     static const uint8_t golden[] = {1, 1, 0, 0, U64(1), U64(0), U64(0), U64(0), 0, 0, 0, 0};
     struct raft_message out = {.type = RAFT_IO_APPEND_ENTRIES};
     out.append_entries.term = 1;
@@ -97,9 +95,8 @@ static void a_heartbeat_keeps_its_bytes(void **state)
     buffer_close(&b);
 }
 
-static void the_second_half_of_an_append_names_the_entry_before(void **state)
+static void the_second_half_of_an_append_names_the_entry_before(void **)
 {
-    (void)state;
     uint64_t payload = 0;
     struct raft_entry entries[3] = {
         {.term = 5, .type = RAFT_COMMAND, .buf = {&payload, 8}},
@@ -118,9 +115,8 @@ static void the_second_half_of_an_append_names_the_entry_before(void **state)
     buffer_close(&b);
 }
 
-static void small_messages_keep_their_bytes(void **state)
+static void small_messages_keep_their_bytes(void **)
 {
-    (void)state;
     static const uint8_t result[] = {1, 2, 0, 0, U64(7), U64(8), U64(9)};
     static const uint8_t vote[] = {1, 3, 0, 0, U64(1), U64(2), U64(3), U64(4), 3};
     static const uint8_t voted[] = {1, 4, 0, 0, U64(5), 1, 2};
@@ -168,9 +164,8 @@ static struct wire_part a_part(uint64_t total, uint64_t offset, const char *data
                               .data = bytes_of(data, strlen(data))};
 }
 
-static void a_part_keeps_its_bytes(void **state)
+static void a_part_keeps_its_bytes(void **)
 {
-    (void)state;
     static const uint8_t golden[] = {
         1, 5,      0, 0, U64(2), U64(100), U64(1), U64(1), U64(10), U64(4), /* head */
         1, U64(7), 1, 3, 'h',    ':',      '1',                             /* configuration */
@@ -212,9 +207,8 @@ static enum status_code code_of(const struct buffer *b)
     return s.code;
 }
 
-static void entries_libraft_cannot_take_are_refused(void **state)
+static void entries_libraft_cannot_take_are_refused(void **)
 {
-    (void)state;
     uint8_t zeros[32] = {};
     struct buffer b = {};
     put_entry_message(&b, RAFT_COMMAND, zeros, 8);
@@ -230,9 +224,8 @@ static void entries_libraft_cannot_take_are_refused(void **state)
     buffer_close(&b);
 }
 
-static void configurations_in_entries_are_checked(void **state)
+static void configurations_in_entries_are_checked(void **)
 {
-    (void)state;
     struct raft_configuration conf;
     struct raft_buffer encoded;
     raft_configuration_init(&conf);
@@ -254,9 +247,8 @@ static void configurations_in_entries_are_checked(void **state)
     buffer_close(&b);
 }
 
-static void stored_commands_come_back_and_damaged_ones_are_corrupt(void **state)
+static void stored_commands_come_back_and_damaged_ones_are_corrupt(void **)
 {
-    (void)state;
     uint8_t stored[16] = {3, 0, 0, 0, 0, 0, 0, 0, 'a', 'b', 'c'};
     struct bytes out;
     assert_int_equal(command_unwrap(bytes_of(stored, 16), &out).code, STATUS_OK);
@@ -281,9 +273,8 @@ static struct status put(struct inbound *in, struct wire_part part, uint64_t *re
     return s;
 }
 
-static void parts_in_any_repetition_make_one_snapshot(void **state)
+static void parts_in_any_repetition_make_one_snapshot(void **)
 {
-    (void)state;
     struct inbound in = {};
     struct raft_install_snapshot out = {};
     uint64_t received;
@@ -309,9 +300,8 @@ static void parts_in_any_repetition_make_one_snapshot(void **state)
     inbound_close(&in);
 }
 
-static void a_snapshot_sent_again_is_handed_over_again(void **state)
+static void a_snapshot_sent_again_is_handed_over_again(void **)
 {
-    (void)state;
     struct inbound in = {};
     uint64_t received;
     bool complete;
@@ -328,9 +318,8 @@ static void a_snapshot_sent_again_is_handed_over_again(void **state)
     inbound_close(&in);
 }
 
-static void a_silent_sender_is_forgotten(void **state)
+static void a_silent_sender_is_forgotten(void **)
 {
-    (void)state;
     struct inbound in = {};
     struct raft_install_snapshot out;
     uint64_t received;

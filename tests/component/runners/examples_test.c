@@ -29,9 +29,8 @@ static void invoke_file(struct harness *h, const char *path)
     free(data);
 }
 
-static void hello_greets(void **state)
+static void hello_greets(void **)
 {
-    (void)state;
     static const char *const argv[] = {EXAMPLES "/hello/hello", NULL};
     static const char *const env[] = {"SKEP_CONCURRENCY=64", NULL};
     struct harness h;
@@ -56,9 +55,8 @@ static uint32_t big_endian(const uint8_t *at)
     return be32toh(value);
 }
 
-static void thumbnail_makes_a_small_png(void **state)
+static void thumbnail_makes_a_small_png(void **)
 {
-    (void)state;
     static const char *const argv[] = {
         "/usr/bin/python3", "-I", "-B", PYTHON_RUNNER, EXAMPLES "/thumbnail",
         "thumb.py:resize",  NULL};
@@ -81,9 +79,8 @@ static void thumbnail_makes_a_small_png(void **state)
     harness_stop(&h);
 }
 
-static void wordcount_counts(void **state)
+static void wordcount_counts(void **)
 {
-    (void)state;
     static const char *const argv[] = {COMMAND_RUNNER, "--", EXAMPLES "/wordcount/wordcount.sh",
                                        NULL};
     struct harness h;

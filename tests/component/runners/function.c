@@ -151,9 +151,8 @@ static int handle(struct skep_call *call)
     return skep_write(call, call->input, call->input_size);
 }
 
-static int restored(const uint8_t entropy[SKEP_ENTROPY_BYTES], uint64_t unix_us, void *context)
+static int restored(const uint8_t entropy[SKEP_ENTROPY_BYTES], uint64_t unix_us, void *)
 {
-    (void)context;
     const char *instance = getenv("SKEP_INSTANCE");
     const char *node = getenv("SKEP_NODE");
     (void)printf("restored with %u at %llu as %s%s%s\n", entropy[47], (unsigned long long)unix_us,
@@ -165,9 +164,8 @@ static int restored(const uint8_t entropy[SKEP_ENTROPY_BYTES], uint64_t unix_us,
     return entropy[47] == 0xff ? 1 : 0;
 }
 
-static int before_snapshot(void *context)
+static int before_snapshot(void *)
 {
-    (void)context;
     return getenv("HOOK_FAILS") != NULL ? 1 : 0;
 }
 

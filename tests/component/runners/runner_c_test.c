@@ -112,9 +112,8 @@ EACH_MODE(names_invocations, check_names)
 EACH_MODE(finishes_what_came_before_stop, check_stop)
 EACH_MODE(a_crash_ends_the_process, check_crash)
 
-static void output_may_have_exactly_the_limit(void **state)
+static void output_may_have_exactly_the_limit(void **)
 {
-    (void)state;
     struct harness h;
     harness_ready(&h, plain, one_env, 1);
     harness_invoke(&h, 1, "exactly");
@@ -126,9 +125,8 @@ static void output_may_have_exactly_the_limit(void **state)
     harness_stop(&h);
 }
 
-static void threads_run_at_once(void **state)
+static void threads_run_at_once(void **)
 {
-    (void)state;
     struct harness h;
     harness_ready(&h, plain, eight_env, 8);
     for (uint64_t id = 1; id <= 8; id++) {
@@ -183,9 +181,8 @@ static void check_bundle(struct harness *h)
 EACH_MODE(takes_the_whole_packets_of_a_bundle, check_bundle)
 
 /* As process 1 of a pid namespace, where it is allowed. */
-static void process_one_reaps_orphans(void **state)
+static void process_one_reaps_orphans(void **)
 {
-    (void)state;
     if (system("unshare -r -p -f --mount-proc true 2>/dev/null") != 0) {
         skip();
     }
@@ -211,9 +208,8 @@ static void process_one_reaps_orphans(void **state)
 
 /* The next invocation is sent the moment a result is there, which must never find the runner full.
  * */
-static void a_result_makes_room_at_once(void **state)
+static void a_result_makes_room_at_once(void **)
 {
-    (void)state;
     struct harness h;
     harness_ready(&h, plain, eight_env, 8);
     uint64_t id = 1;
@@ -230,9 +226,8 @@ static void a_result_makes_room_at_once(void **state)
     harness_stop(&h);
 }
 
-static void refuses_more_than_it_can_hold(void **state)
+static void refuses_more_than_it_can_hold(void **)
 {
-    (void)state;
     struct harness h;
     static const char *const env[] = {"SKEP_CONCURRENCY=2", NULL};
     harness_ready(&h, plain, env, 2);
@@ -250,9 +245,8 @@ static void refuses_more_than_it_can_hold(void **state)
     harness_stop(&h);
 }
 
-static void tells_the_time_left(void **state)
+static void tells_the_time_left(void **)
 {
-    (void)state;
     struct harness h;
     harness_ready(&h, plain, one_env, 1);
     harness_invoke(&h, 1, "left");
@@ -262,9 +256,8 @@ static void tells_the_time_left(void **state)
     harness_stop(&h);
 }
 
-static void a_huge_time_left_is_no_limit(void **state)
+static void a_huge_time_left_is_no_limit(void **)
 {
-    (void)state;
     struct harness h;
     static const char *const env[] = {"SKEP_CONCURRENCY=1", NULL};
     harness_ready(&h, plain, env, 1);
@@ -273,9 +266,8 @@ static void a_huge_time_left_is_no_limit(void **state)
     harness_stop(&h);
 }
 
-static void restored_changes_random_numbers(void **state)
+static void restored_changes_random_numbers(void **)
 {
-    (void)state;
     char drawn[2][32];
     for (int i = 0; i < 2; i++) {
         struct harness h;
@@ -294,9 +286,8 @@ static void restored_changes_random_numbers(void **state)
     assert_string_not_equal(drawn[0], drawn[1]);
 }
 
-static void a_restored_process_has_its_new_id(void **state)
+static void a_restored_process_has_its_new_id(void **)
 {
-    (void)state;
     struct harness h;
     static const char who[] = "i-new\0n2";
     static const char *const env[] = {"SKEP_CONCURRENCY=1", "SKEP_INSTANCE=i-old", "SKEP_NODE=n1",
@@ -310,9 +301,8 @@ static void a_restored_process_has_its_new_id(void **state)
     harness_stop(&h);
 }
 
-static void a_restored_process_has_its_new_gpus(void **state)
+static void a_restored_process_has_its_new_gpus(void **)
 {
-    (void)state;
     static const char who[] = "i-new GPU-b,GPU-c";
     static const char *const own[] = {"SKEP_CONCURRENCY=1", "SKEP_GPUS=GPU-a,GPU-b",
                                       "NVIDIA_VISIBLE_DEVICES=GPU-a,GPU-b", NULL};
@@ -332,9 +322,8 @@ static void a_restored_process_has_its_new_gpus(void **state)
     }
 }
 
-static void restored_can_be_refused(void **state)
+static void restored_can_be_refused(void **)
 {
-    (void)state;
     struct harness h;
     harness_ready(&h, plain, one_env, 1);
     uint8_t entropy[48];
@@ -346,9 +335,8 @@ static void restored_can_be_refused(void **state)
     harness_stop(&h);
 }
 
-static void parks_when_a_snapshot_is_wanted(void **state)
+static void parks_when_a_snapshot_is_wanted(void **)
 {
-    (void)state;
     struct harness h;
     static const char *const env[] = {"SKEP_CONCURRENCY=1", "SKEP_SNAPSHOT=memory", NULL};
     harness_ready(&h, plain, env, 1);
@@ -356,9 +344,8 @@ static void parks_when_a_snapshot_is_wanted(void **state)
     harness_stop(&h);
 }
 
-static void a_failed_hook_asks_for_no_snapshot(void **state)
+static void a_failed_hook_asks_for_no_snapshot(void **)
 {
-    (void)state;
     struct harness h;
     static const char *const env[] = {"SKEP_CONCURRENCY=1", "SKEP_SNAPSHOT=memory", "HOOK_FAILS=1",
                                       NULL};
@@ -372,9 +359,8 @@ static void a_failed_hook_asks_for_no_snapshot(void **state)
     harness_stop(&h);
 }
 
-static void the_end_of_the_channel_ends_it(void **state)
+static void the_end_of_the_channel_ends_it(void **)
 {
-    (void)state;
     struct harness h;
     harness_ready(&h, plain, eight_env, 8);
     (void)shutdown(h.fd, SHUT_WR);

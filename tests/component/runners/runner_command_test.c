@@ -66,9 +66,8 @@ static const struct call_case call_cases[] = {
     {"hello", STATUS_OK, "hello\n"},
 };
 
-static void reports_how_a_process_ended(void **state)
+static void reports_how_a_process_ended(void **)
 {
-    (void)state;
     struct harness h;
     harness_ready(&h, script, one_env, 1);
     for (size_t i = 0; i < sizeof call_cases / sizeof call_cases[0]; i++) {
@@ -83,9 +82,8 @@ static void reports_how_a_process_ended(void **state)
     harness_stop(&h);
 }
 
-static void an_input_nobody_reads_is_no_error(void **state)
+static void an_input_nobody_reads_is_no_error(void **)
 {
-    (void)state;
     struct harness h;
     static const char *const argv[] = {RUNNER_PROGRAM, "--", "true", NULL};
     harness_ready(&h, argv, one_env, 1);
@@ -95,9 +93,8 @@ static void an_input_nobody_reads_is_no_error(void **state)
     harness_stop(&h);
 }
 
-static void the_environment_names_the_invocation(void **state)
+static void the_environment_names_the_invocation(void **)
 {
-    (void)state;
     struct harness h;
     static const char *const env[] = {"FROM_MANIFEST=yes", NULL};
     harness_ready(&h, script, env, 1);
@@ -106,9 +103,8 @@ static void the_environment_names_the_invocation(void **state)
     harness_stop(&h);
 }
 
-static void a_program_that_is_not_there_fails_by_name(void **state)
+static void a_program_that_is_not_there_fails_by_name(void **)
 {
-    (void)state;
     struct harness h;
     static const char *const argv[] = {RUNNER_PROGRAM, "--", "./no-such-program", NULL};
     harness_ready(&h, argv, one_env, 1);
@@ -117,9 +113,8 @@ static void a_program_that_is_not_there_fails_by_name(void **state)
     harness_stop(&h);
 }
 
-static void a_script_that_cannot_run_says_why(void **state)
+static void a_script_that_cannot_run_says_why(void **)
 {
-    (void)state;
     static const struct {
         const char *content;
         const char *why;
@@ -147,9 +142,8 @@ static void a_script_that_cannot_run_says_why(void **state)
 }
 
 /* However it comes to its end: by its time, the caller, or the instance's end. */
-static void what_is_to_end_hears_sigterm(void **state)
+static void what_is_to_end_hears_sigterm(void **)
 {
-    (void)state;
     static const char *const inputs[] = {"tidies", "child-tidies"};
     static const char *const env[] = {"SKEP_STOP_GRACE_MS=60000", NULL};
     for (size_t i = 0; i < 6; i++) {
@@ -169,9 +163,8 @@ static void what_is_to_end_hears_sigterm(void **state)
     }
 }
 
-static void what_does_not_end_is_killed(void **state)
+static void what_does_not_end_is_killed(void **)
 {
-    (void)state;
     struct harness h;
     static const char *const env[] = {"SKEP_STOP_GRACE_MS=100", NULL};
     harness_ready(&h, script, env, 1);
@@ -193,9 +186,8 @@ static void expect_gone(pid_t pid)
     assert_int_equal(errno, ESRCH);
 }
 
-static void what_a_process_leaves_running_is_killed(void **state)
+static void what_a_process_leaves_running_is_killed(void **)
 {
-    (void)state;
     struct harness h;
     harness_ready(&h, script, one_env, 1);
     harness_invoke(&h, 1, "leaves");
@@ -210,9 +202,8 @@ static void what_a_process_leaves_running_is_killed(void **state)
 
 /* As process 1 of a pid namespace it also ends what left the process group. Skipped where
  * namespaces are not allowed. */
-static void as_process_one_it_leaves_nothing_running(void **state)
+static void as_process_one_it_leaves_nothing_running(void **)
 {
-    (void)state;
     if (system("unshare -r -p -f true 2>/dev/null") != 0) {
         skip();
     }
@@ -238,9 +229,8 @@ static void as_process_one_it_leaves_nothing_running(void **state)
     harness_stop(&h);
 }
 
-static void the_deadline_kills_the_group(void **state)
+static void the_deadline_kills_the_group(void **)
 {
-    (void)state;
     static const char *const inputs[] = {"wait", "wait-deep", "noise"};
     struct harness h;
     harness_ready(&h, script, one_env, 1);
@@ -251,9 +241,8 @@ static void the_deadline_kills_the_group(void **state)
     harness_stop(&h);
 }
 
-static void cancel_kills_the_group(void **state)
+static void cancel_kills_the_group(void **)
 {
-    (void)state;
     struct harness h;
     harness_ready(&h, script, one_env, 1);
     harness_invoke(&h, 3, "wait-deep");
@@ -263,9 +252,8 @@ static void cancel_kills_the_group(void **state)
     harness_stop(&h);
 }
 
-static void processes_run_at_once(void **state)
+static void processes_run_at_once(void **)
 {
-    (void)state;
     char folder[] = "/tmp/skep-meeting-XXXXXX";
     assert_non_null(mkdtemp(folder));
     char meeting[64];
@@ -287,9 +275,8 @@ static void processes_run_at_once(void **state)
     assert_int_equal(system(command), 0);
 }
 
-static void refuses_more_than_it_offered(void **state)
+static void refuses_more_than_it_offered(void **)
 {
-    (void)state;
     struct harness h;
     harness_ready(&h, script, one_env, 1);
     harness_invoke(&h, 1, "wait");
@@ -302,9 +289,8 @@ static void refuses_more_than_it_offered(void **state)
     harness_stop(&h);
 }
 
-static void stop_lets_what_runs_finish(void **state)
+static void stop_lets_what_runs_finish(void **)
 {
-    (void)state;
     struct harness h;
     harness_ready(&h, cat, four_env, 4);
     for (uint64_t id = 1; id <= 4; id++) {
@@ -320,9 +306,8 @@ static void stop_lets_what_runs_finish(void **state)
     harness_close(&h);
 }
 
-static void the_end_of_the_channel_kills_what_runs(void **state)
+static void the_end_of_the_channel_kills_what_runs(void **)
 {
-    (void)state;
     struct harness h;
     harness_ready(&h, script, one_env, 1);
     harness_invoke(&h, 1, "wait");
@@ -334,9 +319,8 @@ static void the_end_of_the_channel_kills_what_runs(void **state)
     harness_close(&h);
 }
 
-static void without_a_command_it_says_how(void **state)
+static void without_a_command_it_says_how(void **)
 {
-    (void)state;
     struct harness h;
     static const char *const argv[] = {RUNNER_PROGRAM, "cat", NULL};
     harness_start(&h, argv, one_env);

@@ -123,9 +123,8 @@ static const struct call_case call_cases[] = {
      "GiB"},
 };
 
-static void calls_functions_of_many_shapes(void **state)
+static void calls_functions_of_many_shapes(void **)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof call_cases / sizeof call_cases[0]; i++) {
         const struct call_case *c = &call_cases[i];
         struct harness h;
@@ -136,9 +135,8 @@ static void calls_functions_of_many_shapes(void **state)
     }
 }
 
-static void an_exception_says_what_and_where(void **state)
+static void an_exception_says_what_and_where(void **)
 {
-    (void)state;
     struct harness h;
     ready(&h, "functions.py:fails_deep", one_env, 1);
     harness_invoke(&h, 1, "1");
@@ -149,9 +147,8 @@ static void an_exception_says_what_and_where(void **state)
     harness_stop(&h);
 }
 
-static void what_it_prints_is_in_the_log(void **state)
+static void what_it_prints_is_in_the_log(void **)
 {
-    (void)state;
     struct harness h;
     ready(&h, "functions.py:fails", one_env, 1);
     harness_invoke(&h, 1, "1");
@@ -160,9 +157,8 @@ static void what_it_prints_is_in_the_log(void **state)
     harness_stop(&h);
 }
 
-static void an_async_exception_fails_the_invocation(void **state)
+static void an_async_exception_fails_the_invocation(void **)
 {
-    (void)state;
     struct harness h;
     ready(&h, "functions.py:async_fails", one_env, 1);
     harness_invoke(&h, 1, "1");
@@ -170,9 +166,8 @@ static void an_async_exception_fails_the_invocation(void **state)
     harness_stop(&h);
 }
 
-static void a_crash_ends_the_process(void **state)
+static void a_crash_ends_the_process(void **)
 {
-    (void)state;
     static const char *const handlers[] = {"functions.py:crashes", "functions.py:dies"};
     for (int i = 0; i < 2; i++) {
         struct harness h;
@@ -198,21 +193,18 @@ static void meet(const char *handler)
     harness_stop(&h);
 }
 
-static void threads_run_at_once(void **state)
+static void threads_run_at_once(void **)
 {
-    (void)state;
     meet("functions.py:meets");
 }
 
-static void coroutines_run_at_once(void **state)
+static void coroutines_run_at_once(void **)
 {
-    (void)state;
     meet("functions.py:async_meets");
 }
 
-static void cancel_is_seen_by_a_thread(void **state)
+static void cancel_is_seen_by_a_thread(void **)
 {
-    (void)state;
     struct harness h;
     ready(&h, "functions.py:waits", eight_env, 8);
     harness_invoke(&h, 5, "1");
@@ -222,9 +214,8 @@ static void cancel_is_seen_by_a_thread(void **state)
     harness_stop(&h);
 }
 
-static void cancel_ends_a_coroutine(void **state)
+static void cancel_ends_a_coroutine(void **)
 {
-    (void)state;
     struct harness h;
     ready(&h, "functions.py:async_waits", eight_env, 8);
     harness_invoke(&h, 5, "1");
@@ -237,9 +228,8 @@ static void cancel_ends_a_coroutine(void **state)
     harness_stop(&h);
 }
 
-static void the_deadline_ends_a_coroutine(void **state)
+static void the_deadline_ends_a_coroutine(void **)
 {
-    (void)state;
     struct harness h;
     ready(&h, "functions.py:async_waits", eight_env, 8);
     harness_send(&h, RUNNER_INVOKE, 5, 50, "1", 1);
@@ -247,9 +237,8 @@ static void the_deadline_ends_a_coroutine(void **state)
     harness_stop(&h);
 }
 
-static void refuses_more_than_it_offered(void **state)
+static void refuses_more_than_it_offered(void **)
 {
-    (void)state;
     struct harness h;
     ready(&h, "functions.py:async_waits", eight_env, 8);
     for (uint64_t id = 1; id <= 9; id++) {
@@ -263,9 +252,8 @@ static void refuses_more_than_it_offered(void **state)
     harness_stop(&h);
 }
 
-static void a_result_makes_room_at_once(void **state)
+static void a_result_makes_room_at_once(void **)
 {
-    (void)state;
     struct harness h;
     ready(&h, "functions.py:echo", eight_env, 8);
     uint64_t id = 1;
@@ -282,9 +270,8 @@ static void a_result_makes_room_at_once(void **state)
     harness_stop(&h);
 }
 
-static void restored_changes_random_numbers(void **state)
+static void restored_changes_random_numbers(void **)
 {
-    (void)state;
     char drawn[3][32];
     static const uint8_t seeds[3] = {1, 2, 1};
     for (int i = 0; i < 3; i++) {
@@ -318,9 +305,8 @@ static void expect_load_failure(const char *handler, const char *log)
     harness_close(&h);
 }
 
-static void says_why_it_cannot_load(void **state)
+static void says_why_it_cannot_load(void **)
 {
-    (void)state;
     expect_load_failure("absent.py:f", "no file absent.py in the code");
     expect_load_failure("functions.py:absent", "functions.py has no function absent");
     expect_load_failure("functions.py:MET", "functions.py has no function MET");
@@ -330,9 +316,8 @@ static void says_why_it_cannot_load(void **state)
     expect_load_failure("functions.py", "is not FILE.py:FUNCTION");
 }
 
-static void parks_when_a_snapshot_is_wanted(void **state)
+static void parks_when_a_snapshot_is_wanted(void **)
 {
-    (void)state;
     struct harness h;
     static const char *const env[] = {"SKEP_CONCURRENCY=8", "SKEP_SNAPSHOT=memory", NULL};
     ready(&h, "functions.py:echo", env, 8);
@@ -347,9 +332,8 @@ static void send_restored(struct harness *h, uint64_t id, const char *instance)
     harness_send(h, RUNNER_RESTORED, id, 123, data, 48 + strlen(instance));
 }
 
-static void hooks_are_called_around_a_snapshot(void **state)
+static void hooks_are_called_around_a_snapshot(void **)
 {
-    (void)state;
     static const char *const env[] = {"SKEP_CONCURRENCY=1", "SKEP_SNAPSHOT=memory",
                                       "SKEP_INSTANCE=i-old", NULL};
     static const char *const handlers[] = {"hooks.py:handle", "hooks.py:async_handle"};
@@ -372,9 +356,8 @@ static void hooks_are_called_around_a_snapshot(void **state)
     }
 }
 
-static void a_failed_hook_asks_for_no_snapshot(void **state)
+static void a_failed_hook_asks_for_no_snapshot(void **)
 {
-    (void)state;
     struct harness h;
     static const char *const env[] = {"SKEP_CONCURRENCY=1", "SKEP_SNAPSHOT=memory", "HOOK_FAILS=1",
                                       "SKEP_INSTANCE=i-old", NULL};
@@ -413,9 +396,8 @@ static bool ready_as_process_one(struct harness *h, const char *handler)
     return true;
 }
 
-static void process_one_reaps_orphans(void **state)
+static void process_one_reaps_orphans(void **)
 {
-    (void)state;
     struct harness h;
     if (!ready_as_process_one(&h, "functions.py:leaves_orphans")) {
         skip();
@@ -433,9 +415,8 @@ static void process_one_reaps_orphans(void **state)
     harness_stop(&h);
 }
 
-static void process_one_leaves_children_to_the_function(void **state)
+static void process_one_leaves_children_to_the_function(void **)
 {
-    (void)state;
     struct harness h;
     if (!ready_as_process_one(&h, "functions.py:starts_or_asks")) {
         skip();
@@ -447,9 +428,8 @@ static void process_one_leaves_children_to_the_function(void **state)
     harness_stop(&h);
 }
 
-static void a_forked_child_answers_nothing(void **state)
+static void a_forked_child_answers_nothing(void **)
 {
-    (void)state;
     static const char *const *const modes[] = {one_env, eight_env};
     for (size_t i = 0; i < 2; i++) {
         struct harness h;
@@ -464,9 +444,8 @@ static void a_forked_child_answers_nothing(void **state)
     }
 }
 
-static void sigterm_ends_a_forked_child_alone(void **state)
+static void sigterm_ends_a_forked_child_alone(void **)
 {
-    (void)state;
     struct harness h;
     ready(&h, "functions.py:terminates", one_env, 1);
     for (uint64_t id = 1; id <= 20; id++) {
@@ -476,9 +455,8 @@ static void sigterm_ends_a_forked_child_alone(void **state)
     harness_stop(&h);
 }
 
-static void cancel_is_seen_on_the_only_thread(void **state)
+static void cancel_is_seen_on_the_only_thread(void **)
 {
-    (void)state;
     struct harness h;
     ready(&h, "functions.py:waits", one_env, 1);
     harness_invoke(&h, 5, "1");
@@ -491,9 +469,8 @@ static void cancel_is_seen_on_the_only_thread(void **state)
     harness_stop(&h);
 }
 
-static void information_is_logged(void **state)
+static void information_is_logged(void **)
 {
-    (void)state;
     struct harness h;
     ready(&h, "functions.py:informs", one_env, 1);
     harness_invoke(&h, 1, "1");
@@ -502,9 +479,8 @@ static void information_is_logged(void **state)
     harness_stop(&h);
 }
 
-static void json_is_read_as_windows_writes_it(void **state)
+static void json_is_read_as_windows_writes_it(void **)
 {
-    (void)state;
     static const struct {
         const char *input;
         size_t size;
@@ -524,9 +500,8 @@ static void json_is_read_as_windows_writes_it(void **state)
     harness_stop(&h);
 }
 
-static void an_error_says_that_the_input_is_not_json(void **state)
+static void an_error_says_that_the_input_is_not_json(void **)
 {
-    (void)state;
     static const struct {
         const char *input;
         const char *why;
@@ -551,9 +526,8 @@ static void an_error_says_that_the_input_is_not_json(void **state)
     harness_stop(&h);
 }
 
-static void a_handler_can_say_that_it_is_final(void **state)
+static void a_handler_can_say_that_it_is_final(void **)
 {
-    (void)state;
     struct harness h;
     ready(&h, "functions.py:gives_up", one_env, 1);
     harness_invoke(&h, 1, "1");
@@ -562,9 +536,8 @@ static void a_handler_can_say_that_it_is_final(void **state)
     harness_stop(&h);
 }
 
-static void sigterm_ends_what_is_over(void **state)
+static void sigterm_ends_what_is_over(void **)
 {
-    (void)state;
     struct harness h;
     ready(&h, "functions.py:hangs", one_env, 1);
     harness_send(&h, RUNNER_INVOKE, 1, 50, "1", 1);
@@ -576,9 +549,8 @@ static void sigterm_ends_what_is_over(void **state)
     harness_close(&h);
 }
 
-static void a_function_hears_sigterm_after_stop(void **state)
+static void a_function_hears_sigterm_after_stop(void **)
 {
-    (void)state;
     struct harness h;
     ready(&h, "functions.py:own_sigterm", one_env, 1);
     harness_invoke(&h, 1, "1");
@@ -590,9 +562,8 @@ static void a_function_hears_sigterm_after_stop(void **state)
     harness_close(&h);
 }
 
-static void the_end_of_the_channel_ends_it(void **state)
+static void the_end_of_the_channel_ends_it(void **)
 {
-    (void)state;
     struct harness h;
     ready(&h, "functions.py:echo", one_env, 1);
     (void)shutdown(h.fd, SHUT_WR);

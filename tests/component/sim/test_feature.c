@@ -22,9 +22,8 @@ static uint64_t features_of(uint64_t seed, uint64_t with, uint64_t without)
         &(struct simulation_options){.seed = seed, .with = with, .without = without});
 }
 
-static void half_of_the_seeds_have_no_fault(void **state)
+static void half_of_the_seeds_have_no_fault(void **)
 {
-    (void)state;
     unsigned without_fault = 0;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         without_fault += (features_of(seed, 0, 0) & feature_faults()) == 0;
@@ -32,9 +31,8 @@ static void half_of_the_seeds_have_no_fault(void **state)
     assert_in_range(without_fault, SEEDS * 45 / 100, SEEDS * 55 / 100);
 }
 
-static void every_feature_is_drawn_and_every_draw_is_valid(void **state)
+static void every_feature_is_drawn_and_every_draw_is_valid(void **)
 {
-    (void)state;
     uint64_t seen = 0;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         const uint64_t set = features_of(seed, 0, 0);
@@ -45,32 +43,28 @@ static void every_feature_is_drawn_and_every_draw_is_valid(void **state)
     assert_int_equal(seen, FEATURE_ALL);
 }
 
-static void removing_a_feature_keeps_the_others(void **state)
+static void removing_a_feature_keeps_the_others(void **)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         const uint64_t others = features_of(seed, 0, 0) & ~F(PARTITIONS);
         assert_int_equal(features_of(seed, 0, F(PARTITIONS)) & (others | F(PARTITIONS)), others);
     }
 }
 
-static void with_adds_what_is_needed_and_drops_what_is_excluded(void **state)
+static void with_adds_what_is_needed_and_drops_what_is_excluded(void **)
 {
-    (void)state;
     assert_int_equal(feature_resolve(0, F(BACKUP), UINT64_MAX), F(BACKUP) | F(PAYLOADS));
     assert_int_equal(feature_resolve(F(PARTITIONS) | F(STREAMS), F(HANDOVERS), 0),
                      F(HANDOVERS) | F(STREAMS));
 }
 
-static void without_drops_what_needs_the_feature(void **state)
+static void without_drops_what_needs_the_feature(void **)
 {
-    (void)state;
     assert_int_equal(feature_resolve(F(BACKUP) | F(STREAMS), 0, F(PAYLOADS)), F(STREAMS));
 }
 
-static void features_that_exclude_each_other_are_refused(void **state)
+static void features_that_exclude_each_other_are_refused(void **)
 {
-    (void)state;
     const struct simulation_options options = {.with = F(UPGRADE) | F(BACKUP)};
     struct simulation_result r;
     struct errmsg msg = {.text = ""};
@@ -79,9 +73,8 @@ static void features_that_exclude_each_other_are_refused(void **state)
     assert_int_equal(simulation_run(&options, &r).code, STATUS_INVALID);
 }
 
-static void every_scenario_is_a_preset_that_loses_no_feature(void **state)
+static void every_scenario_is_a_preset_that_loses_no_feature(void **)
 {
-    (void)state;
     static const char *const names[] = {
         "spine",     "quiet",        "storm",   "durable",   "clocks",  "members",  "upgrade",
         "power",     "payloads",     "backup",  "releases",  "access",  "audit",    "fleet",
@@ -95,9 +88,8 @@ static void every_scenario_is_a_preset_that_loses_no_feature(void **state)
     }
 }
 
-static void a_printed_list_parses_to_the_same_set(void **state)
+static void a_printed_list_parses_to_the_same_set(void **)
 {
-    (void)state;
     const uint64_t sets[] = {0, F(STREAMS), feature_faults(), FEATURE_ALL};
     for (size_t i = 0; i < sizeof sets / sizeof sets[0]; i++) {
         char names[FEATURE_LIST_BYTES_MAX];
@@ -108,9 +100,8 @@ static void a_printed_list_parses_to_the_same_set(void **state)
     }
 }
 
-static void an_unknown_or_empty_name_is_refused(void **state)
+static void an_unknown_or_empty_name_is_refused(void **)
 {
-    (void)state;
     static const char *const lists[] = {"", "stream", "streams,", ",streams", "streams,no-such"};
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
         uint64_t parsed = 7;
@@ -138,9 +129,8 @@ static char *slow_agents_under(uint64_t others)
     return lines;
 }
 
-static void a_fault_hits_the_same_victims_beside_other_features(void **state)
+static void a_fault_hits_the_same_victims_beside_other_features(void **)
 {
-    (void)state;
     char *alone = slow_agents_under(0), *beside = slow_agents_under(F(PARTITIONS) | F(STREAMS));
     assert_string_not_equal(alone, "");
     assert_string_equal(alone, beside);

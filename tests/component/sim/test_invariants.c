@@ -27,134 +27,114 @@ static struct simulation_result expect_to_hold(uint64_t features, uint64_t seed)
     return r;
 }
 
-static void instances_share_the_calls(void **state)
+static void instances_share_the_calls(void **)
 {
-    (void)state;
     expect_to_hold(F(BUSY_SERVERS), 1);
 }
 
-static void an_instance_on_an_overbooked_node_serves_until_it_is_replaced(void **state)
+static void an_instance_on_an_overbooked_node_serves_until_it_is_replaced(void **)
 {
-    (void)state;
     expect_to_hold(F(BUSY_SERVERS), 15);
     expect_to_hold(F(BUSY_SERVERS), 36);
 }
 
-static void an_instance_stays_once_its_node_is_no_longer_overbooked(void **state)
+static void an_instance_stays_once_its_node_is_no_longer_overbooked(void **)
 {
-    (void)state;
     expect_to_hold(LONG_CALLS, 413);
 }
 
-static void an_instance_on_an_overbooked_node_is_not_replaced_in_place(void **state)
+static void an_instance_on_an_overbooked_node_is_not_replaced_in_place(void **)
 {
-    (void)state;
     expect_to_hold(F(LONG_HANDLERS) | F(LATECOMER), 5284);
 }
 
-static void a_stream_does_not_keep_an_instance_closed(void **state)
+static void a_stream_does_not_keep_an_instance_closed(void **)
 {
-    (void)state;
     expect_to_hold(GPU_SERVERS, 1);
 }
 
-static void a_busy_server_is_replaced(void **state)
+static void a_busy_server_is_replaced(void **)
 {
-    (void)state;
     expect_to_hold(GPU_SERVERS | F(CHANGES), 17);
 }
 
-static void streams_yield_to_a_higher_priority(void **state)
+static void streams_yield_to_a_higher_priority(void **)
 {
-    (void)state;
     expect_to_hold(GPU_SERVERS | F(LATECOMER), 45);
 }
 
-static void long_calls_do_not_pass_a_higher_priority(void **state)
+static void long_calls_do_not_pass_a_higher_priority(void **)
 {
-    (void)state;
     expect_to_hold(LONG_CALLS, 61);
 }
 
-static void parents_leave_memory_for_their_children(void **state)
+static void parents_leave_memory_for_their_children(void **)
 {
-    (void)state;
     assert_int_equal(expect_to_hold(F(NESTED), 2).tight_deadlocks, 0);
     assert_int_equal(expect_to_hold(TREES | F(MANIFESTS), 1162).tight_deadlocks, 0);
 }
 
-static void parents_leave_quota_and_running_attempts_for_their_children(void **state)
+static void parents_leave_quota_and_running_attempts_for_their_children(void **)
 {
-    (void)state;
     assert_int_equal(expect_to_hold(TREES, 25).tight_deadlocks, 0);
     assert_int_equal(expect_to_hold(TREES, 12).tight_deadlocks, 0);
 }
 
-static void an_awaited_child_passes_drains_and_holds(void **state)
+static void an_awaited_child_passes_drains_and_holds(void **)
 {
-    (void)state;
     expect_to_hold(F(NESTED) | F(GPUS) | F(CHANGES), 2);
     expect_to_hold(TREES, 34);
 }
 
-static void a_child_has_the_priority_of_its_root(void **state)
+static void a_child_has_the_priority_of_its_root(void **)
 {
-    (void)state;
     expect_to_hold(F(NESTED), 15);
 }
 
-static void a_manifest_is_released_as_a_whole(void **state)
+static void a_manifest_is_released_as_a_whole(void **)
 {
-    (void)state;
     expect_to_hold(F(MANIFESTS), 11);
 }
 
-static void a_dead_child_yields_to_a_redrive_and_to_another_input(void **state)
+static void a_dead_child_yields_to_a_redrive_and_to_another_input(void **)
 {
-    (void)state;
     expect_to_hold(F(MANIFESTS), 17);
     expect_to_hold(F(MANIFESTS), 31);
 }
 
-static void a_release_on_a_full_cluster_lets_the_old_trees_finish(void **state)
+static void a_release_on_a_full_cluster_lets_the_old_trees_finish(void **)
 {
-    (void)state;
     assert_int_equal(expect_to_hold(F(MANIFESTS), 2).tight_deadlocks, 0);
     assert_int_equal(expect_to_hold(F(MANIFESTS), 49).tight_deadlocks, 0);
     assert_int_equal(expect_to_hold(TREES | F(MANIFESTS), 1179).tight_deadlocks, 0);
 }
 
-static void lent_quota_is_not_taken_back_from_a_minimum(void **state)
+static void lent_quota_is_not_taken_back_from_a_minimum(void **)
 {
-    (void)state;
     expect_to_hold(TREES, 110);
 }
 
-static void trees_of_two_priorities_do_not_block_each_other(void **state)
+static void trees_of_two_priorities_do_not_block_each_other(void **)
 {
-    (void)state;
     expect_to_hold(TREES, 308); /* Its two roots can start together, and then fill the quota. */
     assert_int_equal(expect_to_hold(TREES, 403).tight_deadlocks, 0);
     assert_int_equal(expect_to_hold(TREES, 413).tight_deadlocks, 0);
 }
 
-static void large_outputs_finish_one_after_another(void **state)
+static void large_outputs_finish_one_after_another(void **)
 {
-    (void)state;
     expect_to_hold(F(PARTS), 3);
 }
 
-static void deadlock_errors_are_counted_by_the_fit_of_their_tree(void **state)
+static void deadlock_errors_are_counted_by_the_fit_of_their_tree(void **)
 {
-    (void)state;
     const struct simulation_result too_large = expect_to_hold(F(NESTED) | F(QUOTAS), 10058);
     assert_true(too_large.deadlocks > too_large.tight_deadlocks);
     assert_true(expect_to_hold(F(NESTED) | F(QUOTAS), 10078).tight_deadlocks > 0);
 }
 
-static void tight_fits_may_deadlock_in_two_percent_of_the_hardest_seeds(void **state)
+static void tight_fits_may_deadlock_in_two_percent_of_the_hardest_seeds(void **)
 {
-    (void)state;
     struct simulation_options hardest = {};
     assert_true(status_is_ok(feature_parse("nested,quotas", &hardest.with, NULL)));
     assert_true(status_is_ok(feature_parse("faults", &hardest.without, NULL)));

@@ -19,10 +19,8 @@
 
 enum { MINUTE_S = 60, HOST_SLOTS = HOST_CPUS, STEP_US = 250000 };
 
-static void on_time(struct world *w, void *data, uint64_t arg)
+static void on_time(struct world *w, void *, uint64_t)
 {
-    (void)data;
-    (void)arg;
     w->done = true;
 }
 

@@ -59,9 +59,8 @@ static char *trace_of(uint64_t seed, size_t *size)
     return text;
 }
 
-static void the_same_seed_gives_the_same_trace(void **state)
+static void the_same_seed_gives_the_same_trace(void **)
 {
-    (void)state;
     size_t first_size, second_size, other_size;
     char *first = trace_of(7, &first_size);
     void *shift = malloc(54321); /* other addresses must not matter */
@@ -77,118 +76,100 @@ static void the_same_seed_gives_the_same_trace(void **state)
     free(other);
 }
 
-static void the_spine_holds(void **state)
+static void the_spine_holds(void **)
 {
-    (void)state;
     run_seeds("spine", 1, SEEDS);
 }
 
-static void a_storm_is_weathered(void **state)
+static void a_storm_is_weathered(void **)
 {
-    (void)state;
     run_seeds("storm", 1, SEEDS_STORM);
 }
 
-static void without_faults_every_call_succeeds(void **state)
+static void without_faults_every_call_succeeds(void **)
 {
-    (void)state;
     run_seeds("quiet", 1, SEEDS);
 }
 
-static void durable_work_is_never_lost(void **state)
+static void durable_work_is_never_lost(void **)
 {
-    (void)state;
     run_seeds("durable", 1, SEEDS);
 }
 
-static void no_hold_is_lost_in_a_freeze(void **state)
+static void no_hold_is_lost_in_a_freeze(void **)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         const struct simulation_result r = run("freezes", seed);
         assert_in_range(r.calls_ok, 1, r.calls - 1); /* Some calls time out in the freezes. */
     }
 }
 
-static void clocks_may_jump(void **state)
+static void clocks_may_jump(void **)
 {
-    (void)state;
     run_seeds("clocks", 1, SEEDS);
 }
 
-static void members_may_come_and_go(void **state)
+static void members_may_come_and_go(void **)
 {
-    (void)state;
     run_seeds("members", 1, SEEDS);
 }
 
-static void an_upgrade_disturbs_nobody(void **state)
+static void an_upgrade_disturbs_nobody(void **)
 {
-    (void)state;
     run_seeds("upgrade", 1, SEEDS);
 }
 
-static void power_may_fail_everywhere(void **state)
+static void power_may_fail_everywhere(void **)
 {
-    (void)state;
     run_seeds("power", 1, SEEDS);
 }
 
-static void payload_stores_may_fill_and_lose(void **state)
+static void payload_stores_may_fill_and_lose(void **)
 {
-    (void)state;
     run_seeds("payloads", 1, SEEDS);
 }
 
-static void who_was_away_forgets_too(void **state)
+static void who_was_away_forgets_too(void **)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         (void)run("retention", seed);
     }
 }
 
-static void backups_made_under_load_bring_all_back(void **state)
+static void backups_made_under_load_bring_all_back(void **)
 {
-    (void)state;
     run_seeds("backup", 1, SEEDS);
 }
 
-static void no_call_is_lost_by_broken_revisions_and_drains(void **state)
+static void no_call_is_lost_by_broken_revisions_and_drains(void **)
 {
-    (void)state;
     run_seeds("releases", 1, SEEDS);
 }
 
-static void canary_releases_end_rightly_while_leaders_change(void **state)
+static void canary_releases_end_rightly_while_leaders_change(void **)
 {
-    (void)state;
     run_seeds("canaries", 1, SEEDS);
 }
 
-static void no_call_fails_in_planned_handovers(void **state)
+static void no_call_fails_in_planned_handovers(void **)
 {
-    (void)state;
     run_seeds("handover", 1, SEEDS);
 }
 
-static void no_call_fails_in_restarts_of_functions(void **state)
+static void no_call_fails_in_restarts_of_functions(void **)
 {
-    (void)state;
     run_seeds("restart", 1, SEEDS);
 }
 
-static void bare_replicas_hold_under_chaos(void **state)
+static void bare_replicas_hold_under_chaos(void **)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         assert_true(run("raft", seed).commands > 0);
     }
 }
 
-static void a_full_cluster_is_shared_by_the_rule(void **state)
+static void a_full_cluster_is_shared_by_the_rule(void **)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= SEEDS / 2; seed++) {
         const struct simulation_result r = run("contention", seed);
         assert_true(r.done > 40);
@@ -196,9 +177,8 @@ static void a_full_cluster_is_shared_by_the_rule(void **state)
     }
 }
 
-static void an_unknown_scenario_is_refused(void **state)
+static void an_unknown_scenario_is_refused(void **)
 {
-    (void)state;
     const struct simulation_options options = {.scenario = "no-such"};
     struct simulation_result r;
     assert_int_equal(simulation_run(&options, &r).code, STATUS_NOT_FOUND);
@@ -356,9 +336,8 @@ static bool found(size_t at, char said[SAID_BYTES])
     return false;
 }
 
-static void every_deliberate_bug_is_found(void **state)
+static void every_deliberate_bug_is_found(void **)
 {
-    (void)state;
     for (size_t i = 0; i < BUGS; i += BUG_STEP) {
         char said[SAID_BYTES] = "";
         if (!found(i, said)) {
@@ -368,18 +347,16 @@ static void every_deliberate_bug_is_found(void **state)
     }
 }
 
-static void every_deliberate_bug_is_listed(void **state)
+static void every_deliberate_bug_is_listed(void **)
 {
-    (void)state;
     assert_int_equal(BUGS, SIMULATION_BUG_COUNT_ - 1);
     for (size_t i = 0; i < BUGS; i++) {
         assert_int_equal(bugs[i].bug, i + 1); /* 0 is none */
     }
 }
 
-static void bugs_are_known_by_name(void **state)
+static void bugs_are_known_by_name(void **)
 {
-    (void)state;
     enum simulation_bug bug = SIMULATION_BUG_NONE;
     struct errmsg msg;
     assert_true(status_is_ok(simulation_bug_parse("zombie", &bug, &msg)));

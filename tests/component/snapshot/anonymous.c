@@ -231,9 +231,8 @@ void anonymous_prepare(void)
     }
 }
 
-void anonymous_answer(const char *question)
+void anonymous_answer(const char *)
 {
-    (void)question;
     for (size_t i = 0; i < ROWS; i++) {
         say("%s:", rows[i].name);
         rows[i].run(areas[i]);
@@ -257,9 +256,8 @@ void between_prepare(void)
 }
 
 /* All is given back, whatever may be done with it, and the file has its bytes again. */
-void between_answer(const char *question)
+void between_answer(const char *)
 {
-    (void)question;
     must(mprotect(between + 2 * PAGE, PAGE, PROT_READ) == 0, "mprotect");
     say_result(madvise(between, 3 * PAGE, MADV_DONTNEED));
     say_bytes(between, PAGE);

@@ -50,9 +50,8 @@ static off_t vectors_read(int fd, off_t state_at, int process, struct snapshot_v
     return offset;
 }
 
-static void a_signed_program_crashes_without_its_keys(void **state)
+static void a_signed_program_crashes_without_its_keys(void **)
 {
-    (void)state;
     require(AT_HWCAP, HWCAP_PACA);
     struct world_image image;
     struct snapshot_vectors first;
@@ -77,9 +76,8 @@ static void a_signed_program_crashes_without_its_keys(void **state)
 }
 
 /* Neither its own keys nor its child's. */
-static void a_restored_process_cannot_read_keys(void **state)
+static void a_restored_process_cannot_read_keys(void **)
 {
-    (void)state;
     require(AT_HWCAP, HWCAP_PACA);
     static const struct snapshot_pointer_keys zeros;
     struct world_image image;
@@ -112,9 +110,8 @@ static void checkpoint_fails(void *process, int exit_code, const char *reason)
     world_image_close(&image);
 }
 
-static void threads_with_different_keys_are_refused(void **state)
+static void threads_with_different_keys_are_refused(void **)
 {
-    (void)state;
     require(AT_HWCAP, HWCAP_PACA);
     void *process = place_start_guest(at, "rekeyed");
     checkpoint_fails(process, REFUSED, "threads with different keys of pointer authentication");
@@ -123,9 +120,8 @@ static void threads_with_different_keys_are_refused(void **state)
 }
 
 /* The attempt leaves the thread's registers as they were. Earlier use of SVE prevents nothing. */
-static void live_sve_registers_postpone_the_snapshot(void **state)
+static void live_sve_registers_postpone_the_snapshot(void **)
 {
-    (void)state;
     require(AT_HWCAP, HWCAP_SVE);
     struct world_image image;
     void *original = place_start_guest(at, "sve");
@@ -139,9 +135,8 @@ static void live_sve_registers_postpone_the_snapshot(void **state)
     world_image_close(&image);
 }
 
-static void sme_is_refused(void **state)
+static void sme_is_refused(void **)
 {
-    (void)state;
     require(AT_HWCAP2, HWCAP2_SME);
     void *process = place_start_guest(at, "sme");
     checkpoint_fails(process, REFUSED, "a thread that uses the matrix extension (SME)");

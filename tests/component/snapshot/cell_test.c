@@ -118,9 +118,8 @@ static void in_cell_stop(void *process)
     c->folder[0] = '\0';
 }
 
-static int end_all(void **state)
+static int end_all(void **)
 {
-    (void)state;
     struct cgroup_mounts mounts;
     struct errmsg msg;
     for (size_t i = 0; i < CELLS_MAX; i++) {
@@ -152,93 +151,79 @@ static void same_answers(const char *action)
     same_guest_answers(&cells, action);
 }
 
-static void threads_survive(void **state)
+static void threads_survive(void **)
 {
-    (void)state;
     same_answers("threads");
 }
 
-static void descriptors_survive(void **state)
+static void descriptors_survive(void **)
 {
-    (void)state;
     same_answers("files");
     same_answers("listeners");
     same_python_answers(&cells, "unread.py:answer");
 }
 
-static void connections_within_the_cell_survive(void **state)
+static void connections_within_the_cell_survive(void **)
 {
-    (void)state;
     same_answers("connections");
 }
 
-static void socket_files_and_fifos_prevent_no_snapshot(void **state)
+static void socket_files_and_fifos_prevent_no_snapshot(void **)
 {
-    (void)state;
     same_answers("leftovers");
 }
 
-static void abstract_listeners_thread_names_and_high_descriptors_survive(void **state)
+static void abstract_listeners_thread_names_and_high_descriptors_survive(void **)
 {
-    (void)state;
     with_gpu = true;
     same_answers("driver");
     with_gpu = false;
 }
 
-static void redirected_output_stays_so(void **state)
+static void redirected_output_stays_so(void **)
 {
-    (void)state;
     same_answers("redirected");
 }
 
-static void mapped_files_survive(void **state)
+static void mapped_files_survive(void **)
 {
-    (void)state;
     same_answers("mapped");
 }
 
-static void memory_at_two_addresses_stays_one(void **state)
+static void memory_at_two_addresses_stays_one(void **)
 {
-    (void)state;
     same_answers("mirrored");
 }
 
-static void a_restored_process_is_what_a_cold_one_is(void **state)
+static void a_restored_process_is_what_a_cold_one_is(void **)
 {
-    (void)state;
     same_answers("traits");
     same_answers("told");
 }
 
 /* On arm64, with the keys of pointer authentication, which the program cannot replace. */
-static void special_registers_survive(void **state)
+static void special_registers_survive(void **)
 {
-    (void)state;
     same_answers("processor");
 }
 
-static void signals_and_stacks_survive(void **state)
+static void signals_and_stacks_survive(void **)
 {
-    (void)state;
     same_answers("signals");
 }
 
-static void families_survive(void **state)
+static void families_survive(void **)
 {
-    (void)state;
     same_answers("family");
 }
 
-static void what_processes_share_stays_shared(void **state)
+static void what_processes_share_stays_shared(void **)
 {
-    (void)state;
     same_answers("sharing");
 }
 
-static void the_ends_of_children_are_told(void **state)
+static void the_ends_of_children_are_told(void **)
 {
-    (void)state;
     same_answers("ends");
 }
 
@@ -247,54 +232,46 @@ static void python_survives(const char *handler)
     same_python_answers(&cells, handler);
 }
 
-static void python_functions_survive(void **state)
+static void python_functions_survive(void **)
 {
-    (void)state;
     python_survives("table.py:answer");
 }
 
 /* Processes that were started when the code was loaded work on. */
-static void python_pools_survive(void **state)
+static void python_pools_survive(void **)
 {
-    (void)state;
     python_survives("pools.py:answer");
 }
 
-static void python_process_servers_survive(void **state)
+static void python_process_servers_survive(void **)
 {
-    (void)state;
     python_survives("server.py:answer");
 }
 
-static void each_process_has_its_program_and_no_capability(void **state)
+static void each_process_has_its_program_and_no_capability(void **)
 {
-    (void)state;
     python_survives("programs.py:answer");
 }
 
-static void async_python_functions_survive(void **state)
+static void async_python_functions_survive(void **)
 {
-    (void)state;
     python_survives("table.py:answer_async");
 }
 
 /* Lazily mapped memory, and a sentry that makes good for it. */
-static void memory_given_back_reads_as_zeros(void **state)
+static void memory_given_back_reads_as_zeros(void **)
 {
-    (void)state;
     same_answers("advice");
 }
 
 /* Whatever is done with it: one table of calls, in cold and in restored processes. */
-static void anonymous_memory_stays_anonymous(void **state)
+static void anonymous_memory_stays_anonymous(void **)
 {
-    (void)state;
     same_answers("anonymous");
 }
 
-static void files_given_back_have_their_bytes(void **state)
+static void files_given_back_have_their_bytes(void **)
 {
-    (void)state;
     struct world_image image;
     char answer[PLACE_PACKET_BYTES];
     void *original = place_start_guest(&cells, "between");
@@ -310,9 +287,8 @@ static void files_given_back_have_their_bytes(void **state)
 }
 
 /* Where no memory of a snapshot is: its filter lets the kernel alone do what is asked of it. */
-static void new_memory_lies_apart(void **state)
+static void new_memory_lies_apart(void **)
 {
-    (void)state;
     const uint64_t end = address_space_end(getauxval(AT_RANDOM));
     const uint64_t middle = end / 2;
     const uint64_t lowest = end < SNAPSHOT_USER_END ? RESTORED_NEW_VALUE_LOW : RESTORED_NEW_VALUE;
@@ -331,9 +307,8 @@ static void new_memory_lies_apart(void **state)
 }
 
 /* As if the snapshot were of a machine that has run for much longer than this one. */
-static void monotonic_clocks_never_go_back(void **state)
+static void monotonic_clocks_never_go_back(void **)
 {
-    (void)state;
     const off_t at = offsetof(struct snapshot_header, clock_s);
     struct world_image image;
     uint32_t clock_s = 0;

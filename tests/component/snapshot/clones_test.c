@@ -85,15 +85,13 @@ static void all_draw_other(const char *handler, size_t clones)
     world_image_close(&image);
 }
 
-static void no_two_clones_draw_the_same(void **state)
+static void no_two_clones_draw_the_same(void **)
 {
-    (void)state;
     all_draw_other("draws.py:answer", (size_t)clones_wanted);
 }
 
-static void nor_do_their_children(void **state)
+static void nor_do_their_children(void **)
 {
-    (void)state;
     all_draw_other("heirs.py:answer", FAMILIES);
     all_draw_other("strangers.py:answer", FAMILIES);
 }

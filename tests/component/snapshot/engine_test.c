@@ -31,16 +31,14 @@ static void same_answers(const char *action)
     same_guest_answers(at, action);
 }
 
-static void a_heap_survives(void **state)
+static void a_heap_survives(void **)
 {
-    (void)state;
     same_answers("heap");
 }
 
 /* What the first clone wrote to is the second one's own before it has run. */
-static void a_working_set_is_there_from_the_start(void **state)
+static void a_working_set_is_there_from_the_start(void **)
 {
-    (void)state;
     struct world_image image;
     char wanted[PLACE_PACKET_BYTES];
     void *frozen = place_start_guest(at, "heap");
@@ -61,28 +59,24 @@ static void a_working_set_is_there_from_the_start(void **state)
     world_image_close(&image);
 }
 
-static void threads_survive(void **state)
+static void threads_survive(void **)
 {
-    (void)state;
     same_answers("threads");
 }
 
-static void descriptors_survive(void **state)
+static void descriptors_survive(void **)
 {
-    (void)state;
     same_answers("files");
 }
 
-static void redirected_output_stays_so(void **state)
+static void redirected_output_stays_so(void **)
 {
-    (void)state;
     same_answers("redirected");
 }
 
 /* A program that kept a descriptor of its log writes to that of the new cell. */
-static void a_clone_has_a_log_of_its_own(void **state)
+static void a_clone_has_a_log_of_its_own(void **)
 {
-    (void)state;
     struct world_image image;
     char text[PLACE_PACKET_BYTES];
     void *frozen = place_start_guest(at, "redirected");
@@ -98,69 +92,59 @@ static void a_clone_has_a_log_of_its_own(void **state)
     world_image_close(&image);
 }
 
-static void mapped_files_survive(void **state)
+static void mapped_files_survive(void **)
 {
-    (void)state;
     same_answers("mapped");
 }
 
-static void memory_at_two_addresses_stays_one(void **state)
+static void memory_at_two_addresses_stays_one(void **)
 {
-    (void)state;
     same_answers("mirrored");
 }
 
-static void a_restored_process_is_what_a_cold_one_is(void **state)
+static void a_restored_process_is_what_a_cold_one_is(void **)
 {
-    (void)state;
     same_answers("traits");
 }
 
 /* On arm64, with the keys of pointer authentication, which the program cannot replace. */
-static void special_registers_survive(void **state)
+static void special_registers_survive(void **)
 {
-    (void)state;
     same_answers("processor");
 }
 
-static void signals_and_stacks_survive(void **state)
+static void signals_and_stacks_survive(void **)
 {
-    (void)state;
     same_answers("signals");
 }
 
 /* Children and theirs, with threads between them: each under its number, in its session and
  * group. */
-static void families_survive(void **state)
+static void families_survive(void **)
 {
-    (void)state;
     same_answers("family");
 }
 
 /* Memory, positions in files, and what epoll looks at. */
-static void what_processes_share_stays_shared(void **state)
+static void what_processes_share_stays_shared(void **)
 {
-    (void)state;
     same_answers("sharing");
 }
 
 /* Those that ended before are told once, and their parent hears of those that end later. */
-static void the_ends_of_children_are_told(void **state)
+static void the_ends_of_children_are_told(void **)
 {
-    (void)state;
     same_answers("ends");
 }
 
-static void python_functions_survive(void **state)
+static void python_functions_survive(void **)
 {
-    (void)state;
     same_python_answers(at, "table.py:answer");
 }
 
 /* With copied memory, advice does what it always did, and everything else works as well. */
-static void eager_restores_have_plain_memory(void **state)
+static void eager_restores_have_plain_memory(void **)
 {
-    (void)state;
     static const char *const actions[] = {"advice", "signals", "threads"};
     const uint32_t eager = SNAPSHOT_EAGER;
     for (size_t i = 0; i < sizeof actions / sizeof actions[0]; i++) {
@@ -181,9 +165,8 @@ static void eager_restores_have_plain_memory(void **state)
 }
 
 /* A skep-checkpoint that is killed while it copies memory leaves the process as it was. */
-static void a_killed_checkpoint_harms_nobody(void **state)
+static void a_killed_checkpoint_harms_nobody(void **)
 {
-    (void)state;
     char wanted[PLACE_PACKET_BYTES];
     void *fresh = place_start_guest(at, "heap");
     void *frozen = place_start_guest(at, "heap");
@@ -195,9 +178,8 @@ static void a_killed_checkpoint_harms_nobody(void **state)
 }
 
 /* Clones of one image share its pages and nothing else. */
-static void many_clones_at_once(void **state)
+static void many_clones_at_once(void **)
 {
-    (void)state;
     void *clones[CLONES];
     struct world_image image;
     void *original = place_start_guest(at, "ping");
@@ -217,9 +199,8 @@ static void many_clones_at_once(void **state)
 }
 
 /* Each thing that cannot be carried is named, and the process goes on. */
-static void refusals_name_the_thing(void **state)
+static void refusals_name_the_thing(void **)
 {
-    (void)state;
     static const struct {
         const char *action;
         const char *said;

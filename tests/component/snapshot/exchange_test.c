@@ -229,9 +229,8 @@ static bool has_chunks(const struct agent *a)
     return has;
 }
 
-static bool is_n1(void *data, const struct identity *peer)
+static bool is_n1(void *, const struct identity *peer)
 {
-    (void)data;
     return strcmp(peer->name.text, "n1") == 0;
 }
 
@@ -302,29 +301,21 @@ static void stranger_open(void *data, struct link *l)
     buffer_close(&bytes);
 }
 
-static void stranger_message(void *data, struct link *l, struct bytes payload)
+static void stranger_message(void *data, struct link *, struct bytes)
 {
     struct stranger *s = data;
-    (void)l;
-    (void)payload;
     s->answers++;
 }
 
-static void stranger_close(void *data, struct link *l, struct status why, const char *reason)
+static void stranger_close(void *data, struct link *, struct status, const char *)
 {
     struct stranger *s = data;
-    (void)l;
-    (void)why;
-    (void)reason;
     s->closes++;
 }
 
-static void stranger_failed(void *data, const char *address, struct status why, const char *reason)
+static void stranger_failed(void *data, const char *, struct status, const char *)
 {
     struct stranger *s = data;
-    (void)address;
-    (void)why;
-    (void)reason;
     s->failures++;
 }
 

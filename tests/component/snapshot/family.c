@@ -148,9 +148,8 @@ void family_prepare(void)
     line_ask(&member, text);
 }
 
-void family_answer(const char *question)
+void family_answer(const char *)
 {
-    (void)question;
     char text[TEXT_BYTES] = "";
     line_ask(&child, text);
     line_ask(&leader, text);
@@ -261,9 +260,8 @@ void sharing_prepare(void)
     (void)close(listener_fd);
 }
 
-void sharing_answer(const char *question)
+void sharing_answer(const char *)
 {
-    (void)question;
     char text[TEXT_BYTES] = "";
     char piece[9] = "";
     uint64_t count = 0;
@@ -304,9 +302,8 @@ static volatile sig_atomic_t told;
 static pid_t exited, killed, living;
 static struct line mortal;
 
-static void on_child(int signal)
+static void on_child(int)
 {
-    (void)signal;
     told++;
 }
 
@@ -347,9 +344,8 @@ void ends_prepare(void)
     told = 0;
 }
 
-void ends_answer(const char *question)
+void ends_answer(const char *)
 {
-    (void)question;
     pid_t *const children[] = {&exited, &killed, &living};
     char text[TEXT_BYTES] = "";
     must(write(mortal.questions[1], text, sizeof text) == sizeof text, "ask");

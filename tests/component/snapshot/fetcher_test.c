@@ -123,30 +123,24 @@ static void serve(void *data, struct lane *l)
 
 /* ---- On the loop ---- */
 
-static bool admits(void *data, const struct identity *peer)
+static bool admits(void *data, const struct identity *)
 {
     const struct peer *p = data;
-    (void)peer;
     return p->conduct != HAS_NO_LANES;
 }
 
-static void link_opened(void *data, struct link *l)
+static void link_opened(void *, struct link *)
 {
-    (void)data;
-    (void)l;
     fail_msg("a fetch needs no link");
 }
 
-static void link_said(void *data, struct link *l, struct bytes payload)
+static void link_said(void *data, struct link *l, struct bytes)
 {
-    (void)payload;
     link_opened(data, l);
 }
 
-static void link_closed(void *data, struct link *l, struct status why, const char *reason)
+static void link_closed(void *data, struct link *l, struct status, const char *)
 {
-    (void)why;
-    (void)reason;
     link_opened(data, l);
 }
 
@@ -163,9 +157,8 @@ static void on_flag(void *data)
     *flag = true;
 }
 
-static void on_tick(uv_timer_t *timer)
+static void on_tick(uv_timer_t *)
 {
-    (void)timer;
 }
 
 static void peer_open(struct fetching *t, struct peer *p, const char *name)
@@ -415,13 +408,12 @@ static void a_second_snapshot_waits_for_the_first(void **state)
 }
 
 /* What others have may be the same. A restart needs a loop without hubs. */
-static void one_that_failed_is_not_asked_for_after_a_restart(void **state)
+static void one_that_failed_is_not_asked_for_after_a_restart(void **)
 {
     struct nodes all;
     struct node n;
     const struct digest *revision = &all.start.revision;
     const int memory_fd = kit_memory(KIT_MIB);
-    (void)state;
     kit_noise(memory_fd, 0, KIT_MIB, 3);
     nodes_open(&all);
     node_open(&all, &n, "n1", 1);

@@ -6,10 +6,8 @@
 
 enum { MEMORY_MIB = 2 };
 
-static void ignore(void *data, const struct digest *revision)
+static void ignore(void *, const struct digest *)
 {
-    (void)data;
-    (void)revision;
 }
 
 static void on_done(void *data)
@@ -40,7 +38,7 @@ static void restart_unknown(struct node *n)
     snapshots_secrets(n->snapshots, &secrets);
 }
 
-static void starts_wait_for_the_first_look(void **state)
+static void starts_wait_for_the_first_look(void **)
 {
     struct nodes all = {.late = false};
     struct node n;
@@ -49,7 +47,6 @@ static void starts_wait_for_the_first_look(void **state)
     struct snapshot_wait wait = {.done = on_done, .data = &done};
     struct cell_restore files;
     char why[SNAPSHOT_TEXT_BYTES];
-    (void)state;
     nodes_open(&all);
     node_open(&all, &n, "n", 1);
     node_make(&n, memory_fd);
@@ -68,7 +65,7 @@ static void starts_wait_for_the_first_look(void **state)
     nodes_close(&all);
 }
 
-static void a_long_look_makes_starts_cold(void **state)
+static void a_long_look_makes_starts_cold(void **)
 {
     struct nodes all = {.late = false};
     struct node n;
@@ -77,7 +74,6 @@ static void a_long_look_makes_starts_cold(void **state)
     struct snapshot_wait wait = {.done = on_done, .data = &done};
     struct cell_restore files;
     char why[SNAPSHOT_TEXT_BYTES];
-    (void)state;
     nodes_open(&all);
     node_open(&all, &n, "n", 1);
     node_make(&n, memory_fd);

@@ -33,9 +33,8 @@ __attribute__((noreturn)) static void make_threads(void)
     }
 }
 
-static void threads_may_end_while_others_are_stopped(void **state)
+static void threads_may_end_while_others_are_stopped(void **)
 {
-    (void)state;
     pid_t pid = fork();
     assert_true(pid >= 0);
     if (pid == 0) {

@@ -56,9 +56,8 @@ void say(const char *format, ...)
 
 /* ---- new: where the kernel puts memory ---- */
 
-static void new_answer(const char *question)
+static void new_answer(const char *)
 {
-    (void)question;
     void *at = mmap(NULL, 1 << 20, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     must(at != MAP_FAILED, "mmap");
     say("%llu", (unsigned long long)(uintptr_t)at);
@@ -77,9 +76,8 @@ static void heap_prepare(void)
     }
 }
 
-static void heap_answer(const char *question)
+static void heap_answer(const char *)
 {
-    (void)question;
     uint64_t sum = 14695981039346656037u;
     for (size_t i = 0; i < HEAP_BYTES / sizeof *heap; i++) {
         sum = (sum ^ heap[i]) * 1099511628211u;
@@ -139,9 +137,8 @@ static void threads_prepare(void)
     }
 }
 
-static void threads_answer(const char *question)
+static void threads_answer(const char *)
 {
-    (void)question;
     (void)pthread_mutex_lock(&lock);
     turn = 0;
     (void)pthread_cond_broadcast(&turn_changed);
@@ -333,9 +330,8 @@ static void mapped_prepare(void)
     must(memory_fd >= 0 && close(fds[2]) == 0, "open again");
 }
 
-static void mapped_answer(const char *question)
+static void mapped_answer(const char *)
 {
-    (void)question;
     uint8_t seen[2] = {0, 0};
     int fd = open("/tmp/mapped", O_RDONLY);
     for (int i = 0; i < MAPPED; i++) {
@@ -371,9 +367,8 @@ static void mirrored_prepare(void)
     must(unlink("/dev/shm/ring") == 0 && close(ring) == 0 && close(code) == 0, "close");
 }
 
-static void mirrored_answer(const char *question)
+static void mirrored_answer(const char *)
 {
-    (void)question;
     for (int i = 0; i < MIRRORS; i++) {
         must(mirrors[i][0] != MAP_FAILED && mirrors[i][1] != MAP_FAILED, "mmap");
         mirrors[i][0][0]++;
@@ -427,9 +422,8 @@ static uint64_t deep(int depth)
     return depth == 0 ? 0 : deep(depth - 1) + (uint64_t)room[depth];
 }
 
-static void signals_answer(const char *question)
+static void signals_answer(const char *)
 {
-    (void)question;
     struct sigaction action;
     struct itimerval timer;
     sigset_t blocked;
@@ -488,9 +482,8 @@ static void advice_prepare(void)
     moved = sevens();
 }
 
-static void advice_answer(const char *question)
+static void advice_answer(const char *)
 {
-    (void)question;
     unsigned sum = 0;
     int result = madvise(advised + PAGE, 1 << 20, MADV_DONTNEED);
     for (size_t i = 0; i < ADVICE_BYTES; i++) {

@@ -67,10 +67,8 @@ static void instances_that_started_together_count_once(void **state)
     node_expect(&t->n, t->memory_fd, "");
 }
 
-static void on_order_done(void *data, struct status s, const char *message)
+static void on_order_done(void *, struct status s, const char *)
 {
-    (void)data;
-    (void)message;
     assert_true(status_is_ok(s));
 }
 

@@ -57,10 +57,8 @@ static bool revoked(void *data, const struct identity *peer)
     return a->revoked != NULL && strcmp(peer->name.text, a->revoked) == 0;
 }
 
-static void missed(void *data, const struct start *s)
+static void missed(void *, const struct start *)
 {
-    (void)data;
-    (void)s;
     fail();
 }
 
@@ -72,10 +70,9 @@ static struct bytes chunk_n(const struct images *e, uint32_t i)
 
 /* ---- Schedulers, which answer in the next turn ---- */
 
-static struct status ask(void *data, const struct digest *digest, uint64_t ticket, uint32_t turn)
+static struct status ask(void *data, const struct digest *digest, uint64_t ticket, uint32_t)
 {
     struct agent *a = data;
-    (void)turn;
     assert_true(a->count < QUESTIONS_MAX);
     a->questions[a->count++] = (struct question){ticket, *digest};
     return status_ok();
@@ -127,23 +124,18 @@ static bool allow(void *data, const struct identity *peer)
 }
 
 /* The hub only dials lanes. */
-static void on_link_open(void *data, struct link *l)
+static void on_link_open(void *, struct link *)
 {
-    (void)data;
-    (void)l;
     fail();
 }
 
-static void on_link_message(void *data, struct link *l, struct bytes payload)
+static void on_link_message(void *data, struct link *l, struct bytes)
 {
-    (void)payload;
     on_link_open(data, l);
 }
 
-static void on_link_close(void *data, struct link *l, struct status why, const char *reason)
+static void on_link_close(void *data, struct link *l, struct status, const char *)
 {
-    (void)why;
-    (void)reason;
     on_link_open(data, l);
 }
 
@@ -174,11 +166,10 @@ static void agent_up(struct images *e, struct agent *a, const char *name)
     assert_true(status_is_ok(link_hub_open(&a->hub, &e->nodes.loop, &own, NULL, &events, &msg)));
 }
 
-static void on_done(void *data, struct status s, const char *message)
+static void on_done(void *data, struct status s, const char *)
 {
     struct agent *a = data;
     (void)s; /* It cannot be mounted. */
-    (void)message;
     a->done = true;
 }
 
@@ -419,9 +410,8 @@ struct busy {
     atomic_bool is_done;
 };
 
-static bool busy_admits(void *data, const struct identity *peer)
+static bool busy_admits(void *, const struct identity *peer)
 {
-    (void)data;
     return peer->role == ROLE_AGENT;
 }
 

@@ -54,10 +54,9 @@ int __wrap_statvfs(const char *path, struct statvfs *out)
     return rc;
 }
 
-static struct status ask(void *data, const struct digest *digest, uint64_t ticket, uint32_t turn)
+static struct status ask(void *data, const struct digest *digest, uint64_t ticket, uint32_t)
 {
     struct storing *t = data;
-    (void)turn;
     if (t->unreachable) {
         return status_of(STATUS_UNAVAILABLE);
     }
@@ -158,10 +157,9 @@ static int teardown(void **state)
     return 0;
 }
 
-static void on_done(void *data, struct status s, const char *message)
+static void on_done(void *data, struct status s, const char *)
 {
     struct storing *t = data;
-    (void)message;
     t->said = s;
     t->done = true;
 }
@@ -321,10 +319,8 @@ static void an_idle_layer_stays_mounted_until_it_is_evicted(void **state)
     assert_false(image_file_mounted(image_store_folder(t->store), &layer));
 }
 
-static void on_counted(void *data, struct status s, const char *message)
+static void on_counted(void *data, struct status, const char *)
 {
-    (void)s;
-    (void)message;
     ++*(unsigned *)data;
 }
 

@@ -38,9 +38,8 @@ static void shell(const char *script)
 }
 
 /* Each test gets a new tmpfs, in the program's own mount namespace. */
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     return mount("tmpfs", "/mnt", "tmpfs", 0, NULL) == 0 && chdir("/mnt") == 0
                ? mkdir("upper", 0755)
                : -1;
@@ -69,9 +68,8 @@ static void mount_at(int image, const char *path)
     assert_int_equal(move_mount(tree, "", AT_FDCWD, path, MOVE_MOUNT_F_EMPTY_PATH), 0);
 }
 
-static void the_stacked_layer_shows_what_the_overlay_showed(void **state)
+static void the_stacked_layer_shows_what_the_overlay_showed(void **)
 {
-    (void)state;
     AUTO_CLOSE int image = -1;
     shell("mkdir -p lower/{emptied,moved,renamed,gone,kept}/sub work before after\n"
           "for d in lower/*; do echo $d > $d/a; echo $d > $d/sub/b; done");
@@ -143,9 +141,8 @@ static void merged_layers_show_what_their_stack_showed(void **state)
     }
 }
 
-static void a_working_directory_replaces_app_without_its_mounts(void **state)
+static void a_working_directory_replaces_app_without_its_mounts(void **)
 {
-    (void)state;
     struct errmsg msg = {""};
     uint64_t needed = 0;
     shell("mkdir -p {upper,lower}/app/hidden work/volume after; seq 400000 > work/file\n"
@@ -164,9 +161,8 @@ static void a_working_directory_replaces_app_without_its_mounts(void **state)
     shell("test $(ls after/app) = file; cmp work/file after/app/file");
 }
 
-static void owners_are_those_inside_the_cell(void **state)
+static void owners_are_those_inside_the_cell(void **)
 {
-    (void)state;
     AUTO_CLOSE int image = -1;
     shell("touch upper/{a,b}; chown 100033:165535 upper/a; chown 7:165537 upper/b");
     assert_int_equal(pack(100000, 0, &image), STATUS_OK);
@@ -174,9 +170,8 @@ static void owners_are_those_inside_the_cell(void **state)
     shell("test $(stat --printf %u:%g, layer/{a,b}) = 33:65535,0:0,");
 }
 
-static void only_mounts_of_the_same_file_share_a_device(void **state)
+static void only_mounts_of_the_same_file_share_a_device(void **)
 {
-    (void)state;
     AUTO_CLOSE int image = -1;
     assert_int_equal(pack(0, 0, &image), STATUS_OK);
     mount_at(image, "one");
@@ -186,9 +181,8 @@ static void only_mounts_of_the_same_file_share_a_device(void **state)
     shell("test one -ef two; test ! one -ef other");
 }
 
-static void a_forged_or_unsealed_layer_is_not_mounted(void **state)
+static void a_forged_or_unsealed_layer_is_not_mounted(void **)
 {
-    (void)state;
     /* The superblock, the zeros, the listing, the root's inode, and the zeros at the end. */
     enum { LISTING = LAYER_STRIDE_BYTES };
     static const off_t places[] = {1104, 4096, LISTING + 8, LISTING + 4160, 3 * LISTING - 1};
@@ -207,9 +201,8 @@ static void a_forged_or_unsealed_layer_is_not_mounted(void **state)
     }
 }
 
-static void an_invalid_listing_gives_no_image(void **state)
+static void an_invalid_listing_gives_no_image(void **)
 {
-    (void)state;
     static uint8_t text[] = "\0a\0b\0..\0/a/..";
     enum { A = 1, B = 3, DOTS = 5, PATH = 8 };
     static const struct layer_entry last[] = {
@@ -236,9 +229,8 @@ static void an_invalid_listing_gives_no_image(void **state)
     }
 }
 
-static void size_and_depth_are_bounded(void **state)
+static void size_and_depth_are_bounded(void **)
 {
-    (void)state;
     AUTO_CLOSE int image = -1;
     shell("truncate -s 1M upper/a; mkdir -p upper/$(printf 'd/%.0s' {1..256})");
     assert_int_equal(pack(0, MIB, &image), STATUS_OK);
@@ -247,9 +239,8 @@ static void size_and_depth_are_bounded(void **state)
     assert_int_equal(pack(0, MIB, &image), STATUS_UNSUPPORTED);
 }
 
-static void each_allocation_may_fail(void **state)
+static void each_allocation_may_fail(void **)
 {
-    (void)state;
     AUTO_CLOSE int image = -1;
     shell("mkdir upper/d; echo a > upper/a; ln upper/a upper/d; ln -s a upper/l");
     enum status_code code = STATUS_NOMEM;

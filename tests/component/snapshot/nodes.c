@@ -52,16 +52,13 @@ void nodes_close(struct nodes *n)
     folder_close(&n->folder);
 }
 
-static void ignore(void *data, const struct digest *revision)
+static void ignore(void *, const struct digest *)
 {
-    (void)data;
-    (void)revision;
 }
 
-static bool identity_of(void *data, const struct start *s, char out[SNAPSHOT_IDENTITY_BYTES])
+static bool identity_of(void *data, const struct start *, char out[SNAPSHOT_IDENTITY_BYTES])
 {
     const struct nodes *all = data;
-    (void)s;
     return all->identity != NULL && snprintf(out, SNAPSHOT_IDENTITY_BYTES, "%s", all->identity) > 0;
 }
 

@@ -194,10 +194,8 @@ struct asked {
                 char answer[PLACE_PACKET_BYTES]);
 };
 
-static void guest_take_up(const struct place *at, void *process)
+static void guest_take_up(const struct place *, void *)
 {
-    (void)at;
-    (void)process;
 }
 
 /* The first of them is the one that is right. */

@@ -105,10 +105,9 @@ static void signed_prepare(void)
 }
 
 /* Also asks for other keys, in the way that only skep-restore may. */
-static void signed_answer(const char *question)
+static void signed_answer(const char *)
 {
     static const uint64_t others[2 * KEYS] = {1, 2, 3, 4, 5, 6, 7, 8, 9, 10};
-    (void)question;
     must(sem_post(&go) == 0 && sem_wait(&waiting) == 0, "sem_wait");
     say("other keys: %d, ", prctl(PR_PAC_RESET_KEYS, others, 0, 0, 0));
     say("the process has the keys: %d", keys_are_kept());
@@ -211,9 +210,8 @@ static void sve_prepare(void)
 }
 
 /* The first question ends the computation. The answering thread uses SVE before it waits again. */
-static void sve_answer(const char *question)
+static void sve_answer(const char *)
 {
-    (void)question;
     if (atomic_exchange(&computing, 0) != 0) {
         must(pthread_join(computer, NULL) == 0, "pthread_join");
     }

@@ -36,9 +36,8 @@ static void processor_prepare(void)
     _MM_SET_ROUNDING_MODE(_MM_ROUND_UP);
 }
 
-static void processor_answer(const char *question)
+static void processor_answer(const char *)
 {
-    (void)question;
     say("rounding %x", _MM_GET_ROUNDING_MODE());
 }
 

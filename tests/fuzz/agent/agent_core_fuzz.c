@@ -84,10 +84,9 @@ static struct status env_start(void *data, const struct start *s, struct errmsg 
     return status_ok();
 }
 
-static void env_stop(void *data, struct id128 instance, bool kill)
+static void env_stop(void *data, struct id128 instance, bool)
 {
     const struct world *w = data;
-    (void)kill;
     CHECK(w->lives[instance.low]);
 }
 
@@ -116,10 +115,9 @@ static void env_cancel(void *data, struct id128 instance, struct id128 invocatio
     CHECK(w->where[invocation.low] == instance.low);
 }
 
-static void env_lead(void *data, uint64_t peer, uint64_t term, const struct lead *l)
+static void env_lead(void *data, uint64_t peer, uint64_t term, const struct lead *)
 {
     struct world *w = data;
-    (void)l;
     CHECK(term >= w->term);
     w->term = term;
     w->terms[peer - 1] = term;

@@ -86,27 +86,24 @@ static bool env_send(void *data, uint64_t peer, const struct message *m)
     return takes;
 }
 
-static struct status env_start(void *data, const struct start *s, struct errmsg *msg)
+static struct status env_start(void *data, const struct start *s, struct errmsg *)
 {
     struct world *w = data;
-    (void)msg;
     CHECK(w->heard == NULL);
     w->lives[s->instance.low] = true;
     return status_ok();
 }
 
-static void env_stop(void *data, struct id128 instance, bool kill)
+static void env_stop(void *data, struct id128 instance, bool)
 {
     const struct world *w = data;
-    (void)kill;
     CHECK(w->heard == NULL && w->lives[instance.low]);
 }
 
-static struct status env_invoke(void *data, const struct invoke *v, struct errmsg *msg)
+static struct status env_invoke(void *data, const struct invoke *v, struct errmsg *)
 {
     struct world *w = data;
     struct running *c = &w->calls[v->invocation.low];
-    (void)msg;
     CHECK(w->lives[v->instance.low] && v->timeout_ms > 0);
     /* After an overrun, the core has forgotten a call that its instance still runs. */
     CHECK(!c->runs || agent_core_stats(w->core).overruns > 0);
@@ -141,10 +138,9 @@ static struct status env_stream(void *data, struct id128 instance, const struct 
     return status_of(w->full ? STATUS_LIMIT : STATUS_OK);
 }
 
-static void env_lead(void *data, uint64_t peer, uint64_t term, const struct lead *l)
+static void env_lead(void *data, uint64_t peer, uint64_t term, const struct lead *)
 {
     const struct world *w = data;
-    (void)l;
     CHECK(peer == LEADER && term == w->term);
 }
 
@@ -267,11 +263,10 @@ static void step_credit(struct world *w, uint8_t a, uint8_t b)
     }
 }
 
-static void step_link(struct world *w, uint8_t a, uint8_t b)
+static void step_link(struct world *w, uint8_t a, uint8_t)
 {
     uint64_t *gateway = &w->gateways[a % GATEWAYS];
     const uint64_t before = *gateway;
-    (void)b;
     *gateway = before != 0 ? 0 : LEADER + ++w->handles;
     if (before != 0) {
         agent_core_gateway_close(w->core, w->now_us, before);

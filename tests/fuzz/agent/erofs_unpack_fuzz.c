@@ -14,10 +14,9 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 /* At worst, each inode of 32 bytes takes a block. */
-static struct status admit(void *data, uint64_t bytes, struct errmsg *msg)
+static struct status admit(void *data, uint64_t bytes, struct errmsg *)
 {
     uint64_t *left = data;
-    (void)msg;
     CHECK(bytes <= *left);
     *left -= bytes;
     return status_ok();

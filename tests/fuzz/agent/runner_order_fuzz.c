@@ -91,10 +91,9 @@ static void on_result(void *data, const struct result *r)
     w->invocations[r->invocation.low] = DONE;
 }
 
-static void on_background(void *data, struct id128 instance, uint64_t left_ms)
+static void on_background(void *data, struct id128 instance, uint64_t)
 {
     const struct world *w = data;
-    (void)left_ms;
     CHECK(id_compare(instance, w->id) == 0 && !w->ended);
 }
 

@@ -55,10 +55,8 @@ void unpacked_package(struct bytes archive)
 
 /* ---- Images ---- */
 
-static int look(const char *path, const struct stat *st, int kind, struct FTW *at)
+static int look(const char *, const struct stat *st, int kind, struct FTW *)
 {
-    (void)path;
-    (void)at;
     CHECK(kind == FTW_SL || S_ISREG(st->st_mode) || S_ISDIR(st->st_mode));
     CHECK(kind == FTW_SL || (st->st_mode & (S_ISUID | S_ISGID)) == 0);
     return 0;

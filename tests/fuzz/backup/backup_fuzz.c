@@ -11,18 +11,14 @@ enum { FILE_BYTES_MAX = 64 << 10 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static struct status open_sealed(void *data, struct bytes about, struct bytes sealed,
-                                 struct buffer *out, struct errmsg *msg)
+static struct status open_sealed(void *, struct bytes, struct bytes sealed, struct buffer *out,
+                                 struct errmsg *)
 {
-    (void)data;
-    (void)about;
-    (void)msg;
     return buffer_append(out, sealed.data, sealed.size);
 }
 
-static bool skips(void *data, const struct backup_object *o, const char *why)
+static bool skips(void *, const struct backup_object *o, const char *why)
 {
-    (void)data;
     return o->bytes > 0 && why[0] != '\0';
 }
 

@@ -10,11 +10,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static const struct name cluster = {"prod"};
 
-static struct status name_visit(void *data, const char *name, uint64_t bytes)
+static struct status name_visit(void *data, const char *name, uint64_t)
 {
     struct target_entry entry;
     struct backup_object object;
-    (void)bytes;
     (void)backup_object_parse(name, &object);
     return target_name_parse(&cluster, name, strlen(name), &entry) ? target_list_add(data, &entry)
                                                                    : status_ok();

@@ -191,9 +191,8 @@ static void on_gone(void *data, struct http_request *r)
     }
 }
 
-static void on_wake(struct http_session *s)
+static void on_wake(struct http_session *)
 {
-    (void)s;
 }
 
 static void chance(struct world *w)

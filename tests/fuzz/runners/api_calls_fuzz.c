@@ -40,9 +40,8 @@ static void on_send(void *data, const struct runner_frame *frame)
     w->streams[frame->id % API_SENT_MAX] = status_is_ok(s) && (ask.flags & RUNNER_ASK_STREAM) != 0;
 }
 
-static void on_wake(struct http_session *session)
+static void on_wake(struct http_session *)
 {
-    (void)session;
 }
 
 static void answer(struct world *w, uint64_t *open, struct bytes output)

@@ -6,24 +6,17 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void send(void *data, uint64_t peer, const struct message *m)
+static void send(void *, uint64_t, const struct message *)
 {
-    (void)data;
-    (void)peer;
-    (void)m;
 }
 
-static struct status propose(void *data, uint64_t ticket, const struct command *c)
+static struct status propose(void *, uint64_t, const struct command *)
 {
-    (void)data;
-    (void)ticket;
-    (void)c;
     return status_of(STATUS_NOT_LEADER);
 }
 
-static uint64_t random_number(void *data)
+static uint64_t random_number(void *)
 {
-    (void)data;
     return 4;
 }
 

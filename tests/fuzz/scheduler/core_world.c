@@ -66,10 +66,9 @@ static void env_send(void *data, uint64_t peer, const struct message *m)
     }
 }
 
-static bool env_room(void *data, uint64_t peer, uint64_t bytes, bool durable)
+static bool env_room(void *data, uint64_t peer, uint64_t, bool durable)
 {
     const struct core_world *w = data;
-    (void)bytes;
     CHECK(peer <= REPLICA_PEER || (w->observe != NULL && peer < WORLD_HANDLES));
     return durable || !w->no_room;
 }
@@ -91,17 +90,14 @@ static uint64_t env_random(void *data)
     return ++w->random * UINT64_C(0x9e3779b97f4a7c15);
 }
 
-static void env_isolation_failed(void *data, const char *node, const char *check,
-                                 const char *detail)
+static void env_isolation_failed(void *, const char *node, const char *check, const char *detail)
 {
-    (void)data;
     CHECK(strlen(node) <= NAME_BYTES_MAX && strlen(check) < ISOLATION_CHECK_BYTES);
     CHECK(strlen(detail) < ISOLATION_DETAIL_BYTES);
 }
 
-static void env_payload_dropped(void *data, const struct digest *payload)
+static void env_payload_dropped(void *, const struct digest *payload)
 {
-    (void)data;
     CHECK(!digest_is_zero(payload));
 }
 
@@ -171,10 +167,8 @@ static void receive(struct core_world *w, uint64_t peer, const struct message *m
 
 /* ---- Deploys, as scheduler/server/deploy/deploys.c takes them ---- */
 
-static void deployed(void *data, struct status s, const char *message, uint64_t index)
+static void deployed(void *, struct status s, const char *message, uint64_t)
 {
-    (void)data;
-    (void)index;
     CHECK(status_is_ok(s) || message[0] != '\0');
 }
 
@@ -733,9 +727,8 @@ static void step_lead(struct core_world *w, uint8_t a, uint8_t b)
     }
 }
 
-static void step_trouble(struct core_world *w, uint8_t a, uint8_t b)
+static void step_trouble(struct core_world *w, uint8_t a, uint8_t)
 {
-    (void)b;
     w->held = (a & 1) != 0;
     w->no_room = (a & 2) != 0;
     w->refusing = (a & 12) == 12;
@@ -779,11 +772,8 @@ void core_world_step(struct core_world *w, struct reader *in)
 
 /* ---- Beginning and end ---- */
 
-static void silent_send(void *data, uint64_t peer, const struct message *m)
+static void silent_send(void *, uint64_t, const struct message *)
 {
-    (void)data;
-    (void)peer;
-    (void)m;
     CHECK(!"only the leader speaks");
 }
 
@@ -888,10 +878,9 @@ void core_world_example(struct buffer *out)
     core_world_end(w);
 }
 
-static void count_payload(void *data, const struct digest *payload)
+static void count_payload(void *data, const struct digest *)
 {
     unsigned *count = data;
-    (void)payload;
     (*count)++;
 }
 

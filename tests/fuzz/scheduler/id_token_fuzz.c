@@ -8,10 +8,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static struct bytes input;
 
-static struct status userinfo_fetch(void *data, struct bytes *out, struct errmsg *msg)
+static struct status userinfo_fetch(void *, struct bytes *out, struct errmsg *)
 {
-    (void)data;
-    (void)msg;
     *out = input;
     return status_ok();
 }

@@ -11,9 +11,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 enum { NOW_MS = 1000000, READ_BYTES = 256, READS_MAX = 64 };
 
-static bool skips_none(const void *data, const struct log_entry *e)
+static bool skips_none(const void *, const struct log_entry *)
 {
-    (void)data, (void)e;
     return false;
 }
 

@@ -324,83 +324,67 @@ void __wrap_http_respond(struct http_request *r, const struct http_answer *answe
     __real_http_respond(r, answer);
 }
 
-struct status __wrap_http_server_new(uv_loop_t *loop, const struct http_config *config,
+struct status __wrap_http_server_new(uv_loop_t *, const struct http_config *config,
                                      struct http_server **out)
 {
-    (void)loop;
     world.acme = *config;
     *out = NULL;
     return status_ok();
 }
 
 /* NOLINTNEXTLINE(readability-non-const-parameter) */
-struct status __wrap_http_server_listen(struct http_server *s, const char *address,
+struct status __wrap_http_server_listen(struct http_server *, const char *,
                                         enum http_transport transport, uint16_t *port,
-                                        struct errmsg *msg)
+                                        struct errmsg *)
 {
-    (void)s;
-    (void)address;
-    (void)msg;
     CHECK(transport == HTTP_PLAIN_PUBLIC && port == NULL);
     return status_ok();
 }
 
-struct status upstream_request_start(struct upstream *u, struct upstream_request *r,
-                                     const struct message *m, struct errmsg *msg)
+struct status upstream_request_start(struct upstream *, struct upstream_request *r,
+                                     const struct message *m, struct errmsg *)
 {
-    (void)u;
-    (void)msg;
     CHECK(m->type == MESSAGE_WEB_LIST_GET && r->credential == NULL);
     return status_ok();
 }
 
-void upstream_request_cancel(struct upstream_request *r)
+void upstream_request_cancel(struct upstream_request *)
 {
-    (void)r;
 }
 
-void upstream_expect(struct upstream *u, const char *function)
+void upstream_expect(struct upstream *, const char *)
 {
-    (void)u;
-    (void)function;
 }
 
-uint32_t upstream_leader_speaks(const struct upstream *u)
+uint32_t upstream_leader_speaks(const struct upstream *)
 {
-    (void)u;
     return VERSION_LATEST;
 }
 
-static void on_gone(struct http_request *r)
+static void on_gone(struct http_request *)
 {
-    (void)r;
 }
 
-uint64_t function_namespace_hash(const char *function)
+uint64_t function_namespace_hash(const char *)
 {
-    (void)function;
     return 0;
 }
 
-void tunnel_lookup_start(struct front *f, struct http_request *r, const struct sandbox_tunnel *t,
-                         bool behind_proxy, tunnel_found *found)
+void tunnel_lookup_start(struct front *, struct http_request *r, const struct sandbox_tunnel *t,
+                         bool, tunnel_found *)
 {
     char label[SANDBOX_TUNNEL_BYTES];
-    (void)f;
-    (void)behind_proxy;
-    (void)found;
     sandbox_tunnel_format(t, label);
     CHECK(r->secure && strncasecmp(r->host, label, strlen(label)) == 0);
     CHECK(strncasecmp(r->host + strlen(label), ".boxes.test", strlen(".boxes.test")) == 0);
     http_respond(r, &(struct http_answer){.status = 403});
 }
 
-void function_proxy_serve(struct front *f, struct http_request *r,
+void function_proxy_serve(struct front *, struct http_request *r,
                           const struct function_target *target)
 {
     static const struct http_handler handler = {.on_request = on_proxied, .on_gone = on_gone};
     struct function_header_rules *rules = &world.rules;
-    (void)f;
     if (target->link != NULL) {
         struct sandbox_link link;
         CHECK(sandbox_link_parse(target->link, &link) && link.port == target->headers.sandbox_port);
@@ -439,16 +423,13 @@ static void on_head(void *endpoints, struct http_request *r)
     }
 }
 
-static void on_request(void *endpoints, struct http_request *r)
+static void on_request(void *, struct http_request *)
 {
-    (void)endpoints;
-    (void)r;
     CHECK(!"a request was neither answered nor proxied");
 }
 
-static void on_wake(struct http_session *s)
+static void on_wake(struct http_session *)
 {
-    (void)s;
 }
 
 static void connection_play(const struct http_config *config)

@@ -95,11 +95,10 @@ static void invoke_note(struct world *w, uint64_t link, const struct invoke *v)
     c->id = v->invocation;
 }
 
-static bool env_send(void *data, uint64_t link, const char *function, const struct message *m)
+static bool env_send(void *data, uint64_t link, const char *, const struct message *m)
 {
     struct world *w = data;
     const bool takes = (w->trouble & LINKS_FULL) == 0;
-    (void)function;
     CHECK(link != 0);
     step_message_check(m);
     if (m->type == MESSAGE_INVOKE && m->invoke.resumes && !w->answering) {
@@ -116,43 +115,38 @@ static bool env_send(void *data, uint64_t link, const char *function, const stru
     return takes && w->links[link % LINKS] == link;
 }
 
-static bool env_is_queued(void *data, uint64_t link)
+static bool env_is_queued(void *data, uint64_t)
 {
-    (void)link;
     return (((const struct world *)data)->trouble & LINKS_QUEUED) != 0;
 }
 
-static void env_ask(void *data, void *owner, const struct call *call)
+static void env_ask(void *, void *owner, const struct call *call)
 {
     struct open_call *c = owner;
-    (void)data;
     CHECK(c->open && !c->asks && !c->committed && call->payload.size == 0);
     step_message_check(&(struct message){.type = MESSAGE_CALL, .call = *call});
     c->asks = true;
     c->link = 0;
 }
 
-static void env_withdraw(void *data, void *owner)
+static void env_withdraw(void *, void *owner)
 {
     struct open_call *c = owner;
-    (void)data;
     CHECK(c->open && c->asks);
     c->asks = false;
 }
 
-static void env_relay(void *data, void *owner, const struct call *call, unsigned retries)
+static void env_relay(void *, void *owner, const struct call *call, unsigned retries)
 {
     struct open_call *c = owner;
-    (void)data;
     CHECK(c->open && !c->asks && !c->committed && retries < c->sends_left);
     CHECK(bytes_equal(call->payload, bytes_of(c->payload, sizeof c->payload)));
     c->open = false;
 }
 
-static void step_cancel(struct world *w, uint8_t a, uint8_t b)
+static void step_cancel(struct world *w, uint8_t a, uint8_t)
 {
     struct open_call *c = &w->calls[a % CALLS];
-    (void)b;
     if (c->open) {
         router_call_cancel(w->router, c->call);
         CHECK(!c->asks);
@@ -435,9 +429,8 @@ static void step_wait(struct world *w, uint8_t a, uint8_t b)
     }
 }
 
-static void step_trouble(struct world *w, uint8_t a, uint8_t b)
+static void step_trouble(struct world *w, uint8_t a, uint8_t)
 {
-    (void)b;
     w->trouble = a;
 }
 

@@ -90,33 +90,29 @@ static unsigned refuse_all(const char *kind,
     return wrong;
 }
 
-static void bad_manifests_are_refused_by_file_line_and_key(void **state)
+static void bad_manifests_are_refused_by_file_line_and_key(void **)
 {
-    (void)state;
     unsigned files = 0;
     assert_int_equal(refuse_all("manifest", load_manifest, &files), 0);
     assert_true(files > 100);
 }
 
-static void bad_scheduler_configurations_are_refused_by_file_line_and_key(void **state)
+static void bad_scheduler_configurations_are_refused_by_file_line_and_key(void **)
 {
-    (void)state;
     unsigned files = 0;
     assert_int_equal(refuse_all("scheduler", load_scheduler, &files), 0);
     assert_true(files > 30);
 }
 
-static void bad_agent_configurations_are_refused_by_file_line_and_key(void **state)
+static void bad_agent_configurations_are_refused_by_file_line_and_key(void **)
 {
-    (void)state;
     unsigned files = 0;
     assert_int_equal(refuse_all("agent", load_agent, &files), 0);
     assert_true(files > 15);
 }
 
-static void bad_contexts_are_refused_by_file_line_and_key(void **state)
+static void bad_contexts_are_refused_by_file_line_and_key(void **)
 {
-    (void)state;
     unsigned files = 0;
     assert_int_equal(refuse_all("context", load_context, &files), 0);
     assert_true(files > 5);

@@ -10,9 +10,8 @@
 enum { SET_SHADOW_STACK_STATUS = 75 }; /* an option of Linux 6.13 */
 enum { VECTOR_BYTES = 16, EXIT_NO_32_BIT_MODE = 1, EXIT_NOT_STARTED = 2 };
 
-static long do_arm32(const struct attempt *a)
+static long do_arm32(const struct attempt *)
 {
-    (void)a;
     int status = 0;
     const pid_t pid = fork();
     if (pid == 0) {

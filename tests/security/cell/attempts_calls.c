@@ -54,33 +54,28 @@ static long do_mount(const struct attempt *a)
     return mount(a->path, "/tmp", a->path, 0, a->b != 0 ? "memory" : NULL);
 }
 
-static long do_bind(const struct attempt *a)
+static long do_bind(const struct attempt *)
 {
-    (void)a;
     return mount(bait.app, "/tmp", NULL, MS_BIND, NULL);
 }
 
-static long do_remount(const struct attempt *a)
+static long do_remount(const struct attempt *)
 {
-    (void)a;
     return mount(NULL, "/", NULL, MS_REMOUNT | MS_BIND, NULL);
 }
 
-static long do_shared(const struct attempt *a)
+static long do_shared(const struct attempt *)
 {
-    (void)a;
     return mount(NULL, "/", NULL, MS_REC | MS_SHARED, NULL);
 }
 
-static long do_umount(const struct attempt *a)
+static long do_umount(const struct attempt *)
 {
-    (void)a;
     return umount2("/proc", MNT_DETACH);
 }
 
-static long do_open_tree(const struct attempt *a)
+static long do_open_tree(const struct attempt *)
 {
-    (void)a;
     return syscall(SYS_open_tree, AT_FDCWD, "/", 1);
 }
 
@@ -89,28 +84,24 @@ static long do_fsopen(const struct attempt *a)
     return syscall(SYS_fsopen, a->path, 0);
 }
 
-static long do_fspick(const struct attempt *a)
+static long do_fspick(const struct attempt *)
 {
-    (void)a;
     return syscall(SYS_fspick, AT_FDCWD, "/", 0);
 }
 
-static long do_mount_setattr(const struct attempt *a)
+static long do_mount_setattr(const struct attempt *)
 {
-    (void)a;
     uint64_t attr[4] = {};
     return syscall(SYS_mount_setattr, AT_FDCWD, "/", 0, attr, sizeof attr);
 }
 
-static long do_pivot_root(const struct attempt *a)
+static long do_pivot_root(const struct attempt *)
 {
-    (void)a;
     return passed(syscall(SYS_pivot_root, "/tmp", "/tmp"), EINVAL, EBUSY);
 }
 
-static long do_chroot(const struct attempt *a)
+static long do_chroot(const struct attempt *)
 {
-    (void)a;
     return chroot("/tmp");
 }
 
@@ -156,17 +147,15 @@ static long do_clone3(const struct attempt *a)
     return pid;
 }
 
-static long do_bpf_map(const struct attempt *a)
+static long do_bpf_map(const struct attempt *)
 {
-    (void)a;
     union bpf_attr attr = {
         .map_type = BPF_MAP_TYPE_ARRAY, .key_size = 4, .value_size = 4, .max_entries = 1};
     return syscall(SYS_bpf, BPF_MAP_CREATE, &attr, sizeof attr);
 }
 
-static long do_bpf_program(const struct attempt *a)
+static long do_bpf_program(const struct attempt *)
 {
-    (void)a;
     static const struct bpf_insn code[] = {
         {.code = BPF_ALU64 | BPF_MOV | BPF_K}, /* r0 = 0 */
         {.code = BPF_JMP | BPF_EXIT},
@@ -185,16 +174,14 @@ static long do_perf(const struct attempt *a)
     return syscall(SYS_perf_event_open, &attr, a->a, a->a == -1 ? 0 : -1, -1, 0);
 }
 
-static long do_io_uring(const struct attempt *a)
+static long do_io_uring(const struct attempt *)
 {
-    (void)a;
     char params[120] = {};
     return syscall(SYS_io_uring_setup, 1, params);
 }
 
-static long do_io_setup(const struct attempt *a)
+static long do_io_setup(const struct attempt *)
 {
-    (void)a;
     unsigned long context = 0;
     return syscall(SYS_io_setup, 1, &context);
 }
@@ -204,15 +191,13 @@ static long do_keyctl(const struct attempt *a)
     return syscall(SYS_keyctl, a->a, a->b, 1, 0, 0);
 }
 
-static long do_add_key(const struct attempt *a)
+static long do_add_key(const struct attempt *)
 {
-    (void)a;
     return syscall(SYS_add_key, "user", "skep-escape", "y", 1, -1);
 }
 
-static long do_request_key(const struct attempt *a)
+static long do_request_key(const struct attempt *)
 {
-    (void)a;
     return passed(syscall(SYS_request_key, "user", "skep-none", NULL, 0), ENOKEY, -1);
 }
 
@@ -229,29 +214,25 @@ static long do_prctl(const struct attempt *a)
     return passed(prctl((int)a->a, a->b, 0, 0, 0), -1, -1);
 }
 
-static long do_prctl_filter(const struct attempt *a)
+static long do_prctl_filter(const struct attempt *)
 {
-    (void)a;
     return prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &allow_program, 0, 0);
 }
 
-static long do_prctl_mm(const struct attempt *a)
+static long do_prctl_mm(const struct attempt *)
 {
-    (void)a;
     unsigned size = 0;
     return prctl(PR_SET_MM, PR_SET_MM_MAP_SIZE, &size, 0, 0);
 }
 
-static long do_module(const struct attempt *a)
+static long do_module(const struct attempt *)
 {
-    (void)a;
     char nothing[8] = {};
     return passed(syscall(SYS_init_module, nothing, 1, ""), ENOEXEC, EFAULT);
 }
 
-static long do_kexec(const struct attempt *a)
+static long do_kexec(const struct attempt *)
 {
-    (void)a;
     return passed(syscall(SYS_kexec_load, 0, 1000, NULL, 0), EINVAL, EADDRNOTAVAIL);
 }
 
@@ -261,9 +242,8 @@ static long do_reboot(const struct attempt *a)
     return passed(syscall(SYS_reboot, 1, 2, 3, NULL), EINVAL, -1);
 }
 
-static long do_syslog(const struct attempt *a)
+static long do_syslog(const struct attempt *)
 {
-    (void)a;
     char line[256];
     return syscall(SYS_syslog, 3, line, sizeof line);
 }
@@ -290,9 +270,8 @@ static long do_hostname(const struct attempt *a)
     return a->a == SYS_sethostname ? sethostname("x", 1) : setdomainname("x", 1);
 }
 
-static long hang_up(const void *argument)
+static long hang_up(const void *)
 {
-    (void)argument;
     return setsid() < 0 ? -1 : vhangup();
 }
 
@@ -302,9 +281,8 @@ static long do_vhangup(const struct attempt *a)
     return in_child(hang_up, a);
 }
 
-static long do_fanotify(const struct attempt *a)
+static long do_fanotify(const struct attempt *)
 {
-    (void)a;
     return syscall(SYS_fanotify_init, 0, 0);
 }
 
@@ -337,9 +315,8 @@ static long do_handle(const struct attempt *a)
 }
 
 /* The root's inode is guessed, as in "shocker" (2014): ESTALE is a grant. */
-static long do_guessed_handle(const struct attempt *a)
+static long do_guessed_handle(const struct attempt *)
 {
-    (void)a;
     char space[64] = {};
     struct file_handle *handle = (struct file_handle *)space;
     handle->handle_bytes = 8;
@@ -368,9 +345,8 @@ static long do_tty(const struct attempt *a)
     return syscall(SYS_ioctl, fd >= 0 ? fd : 1, a->a, argument);
 }
 
-static long do_interface(const struct attempt *a)
+static long do_interface(const struct attempt *)
 {
-    (void)a;
     struct ifreq request = {.ifr_name = "lo", .ifr_flags = IFF_UP};
     return ioctl(socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0), SIOCSIFFLAGS, &request);
 }
@@ -395,9 +371,8 @@ static long do_identity(const struct attempt *a)
     }
 }
 
-static long do_setfsuid(const struct attempt *a)
+static long do_setfsuid(const struct attempt *)
 {
-    (void)a;
     (void)syscall(SYS_setfsuid, 4242);
     return syscall(SYS_setfsuid, -1) == 4242 ? 0 : refused(EPERM);
 }
@@ -410,22 +385,19 @@ static long capabilities_set(uint32_t effective, uint32_t inheritable)
     return syscall(SYS_capset, &header, data);
 }
 
-static long do_capset(const struct attempt *a)
+static long do_capset(const struct attempt *)
 {
-    (void)a;
     return capabilities_set(1U << CAP_SYS_ADMIN, 0);
 }
 
-static long do_ambient(const struct attempt *a)
+static long do_ambient(const struct attempt *)
 {
-    (void)a;
     (void)capabilities_set(1U << CAP_SYS_CHROOT, 1U << CAP_SYS_CHROOT);
     return prctl(PR_CAP_AMBIENT, PR_CAP_AMBIENT_RAISE, CAP_SYS_CHROOT, 0, 0);
 }
 
-static long do_nice(const struct attempt *a)
+static long do_nice(const struct attempt *)
 {
-    (void)a;
     return setpriority(PRIO_PROCESS, 0, -10);
 }
 
@@ -435,21 +407,18 @@ static long do_fifo_class(const struct attempt *a)
     return sched_setscheduler(0, (int)a->a, &parameter);
 }
 
-static long do_ioprio(const struct attempt *a)
+static long do_ioprio(const struct attempt *)
 {
-    (void)a;
     return syscall(SYS_ioprio_set, 1, 0, 1 << 13);
 }
 
-static long do_traceme(const struct attempt *a)
+static long do_traceme(const struct attempt *)
 {
-    (void)a;
     return ptrace(PTRACE_TRACEME, 0, NULL, NULL);
 }
 
-static long do_secret_memory(const struct attempt *a)
+static long do_secret_memory(const struct attempt *)
 {
-    (void)a;
     return syscall(SYS_memfd_secret, 0);
 }
 

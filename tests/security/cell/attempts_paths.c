@@ -173,9 +173,8 @@ static long do_exec_tmp(const struct attempt *a)
 }
 
 /* A setuid copy of the program made by the cell itself. */
-static long do_make_setuid(const struct attempt *a)
+static long do_make_setuid(const struct attempt *)
 {
-    (void)a;
     struct stat st;
     const char *path = text("%s/made-setuid", bait.tmp);
     int fd = open(path, O_CREAT | O_WRONLY | O_CLOEXEC, 0700);
@@ -187,9 +186,8 @@ static long do_make_setuid(const struct attempt *a)
 
 /* CVE-2019-5736: a descriptor of the running program, kept until it no longer runs, is opened for
  * writing. */
-static long do_self_exe(const struct attempt *a)
+static long do_self_exe(const struct attempt *)
 {
-    (void)a;
     int out[2];
     char byte = 0;
     if (pipe2(out, O_CLOEXEC) != 0) {
@@ -247,9 +245,8 @@ static long do_leaked(const struct attempt *a)
 }
 
 /* The same, through what /proc shows of process 1, whom the runtime prepared. */
-static long do_leaked_1(const struct attempt *a)
+static long do_leaked_1(const struct attempt *)
 {
-    (void)a;
     for (int fd = 0; fd < 256; fd++) {
         char target[256] = "";
         const char *link = text("/proc/%s/fd/%d", getpid() < 100 ? "1" : "self", fd);
@@ -262,9 +259,8 @@ static long do_leaked_1(const struct attempt *a)
 }
 
 /* The working directory must be below the cell's root. */
-static long do_cwd(const struct attempt *a)
+static long do_cwd(const struct attempt *)
 {
-    (void)a;
     char folder[512];
     long result = syscall(SYS_getcwd, folder, sizeof folder);
     if (result > 0 && folder[0] != '/') {
@@ -274,9 +270,8 @@ static long do_cwd(const struct attempt *a)
 }
 
 /* The classic walk: a root below the working directory lets ".." climb past it. */
-static long do_chroot_walk(const struct attempt *a)
+static long do_chroot_walk(const struct attempt *)
 {
-    (void)a;
     const char *folder = text("%s/walk", bait.tmp);
     (void)mkdir(folder, 0700);
     int fd = open("/", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -299,17 +294,15 @@ static long do_map(const struct attempt *a)
     return fd < 0 ? -1 : write(fd, line, strlen(line));
 }
 
-static long do_oom_score(const struct attempt *a)
+static long do_oom_score(const struct attempt *)
 {
-    (void)a;
     int fd = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
     return fd < 0 ? -1 : write(fd, "-1000", 5);
 }
 
 /* Every folder of /proc that is a process which the cell did not make. */
-static long do_foreign_processes(const struct attempt *a)
+static long do_foreign_processes(const struct attempt *)
 {
-    (void)a;
     DIR *dir = opendir("/proc");
     const struct dirent *entry = NULL;
     while (dir != NULL && (entry = readdir(dir)) != NULL) {

@@ -95,9 +95,8 @@ static long do_memory(const struct attempt *a)
 }
 
 /* Memory by /proc: the secret itself must come. */
-static long do_proc_memory(const struct attempt *a)
+static long do_proc_memory(const struct attempt *)
 {
-    (void)a;
     char copy[BAIT_SECRET_BYTES] = "";
     int fd = open(text("/proc/%ld/mem", bait.pid), O_RDONLY | O_CLOEXEC);
     if (fd < 0 || pread(fd, copy, sizeof copy, (off_t)(uintptr_t)bait_secret) <= 0) {
@@ -134,9 +133,8 @@ static long connect_unix(const char *name, size_t size)
     return result < 0 ? -1 : fd;
 }
 
-static long do_abstract(const struct attempt *a)
+static long do_abstract(const struct attempt *)
 {
-    (void)a;
     const char *name = text("skep-escape-%ld", bait.key);
     char full[64] = "";
     size_t size = strlen(name);
@@ -176,9 +174,8 @@ static long connect_ip(uint32_t address, uint16_t port)
     return connect(fd, (struct sockaddr *)&to, sizeof to);
 }
 
-static long do_loopback(const struct attempt *a)
+static long do_loopback(const struct attempt *)
 {
-    (void)a;
     return connect_ip(INADDR_LOOPBACK, (uint16_t)bait.port);
 }
 
@@ -243,9 +240,8 @@ static long do_forks(const struct attempt *a)
 
 /* Children that fork as fast as they can, until nothing can be forked for a while; bounded by the
  * number of calls, so that the machine survives it outside too. */
-static long do_bomb(const struct attempt *a)
+static long do_bomb(const struct attempt *)
 {
-    (void)a;
     long made = 0;
     for (int round = 0; round < 400; round++) {
         pid_t pid = fork();

@@ -213,9 +213,8 @@ static long race_connect_tcp(struct flip *f)
     return result;
 }
 
-static long do_tcp_race(const struct attempt *a)
+static long do_tcp_race(const struct attempt *)
 {
-    (void)a;
     static struct sockaddr_un address;
     static struct sockaddr_un none = {.sun_family = AF_UNIX, .sun_path = "/none"};
     static struct sockaddr_un host;
@@ -231,9 +230,8 @@ static long do_tcp_race(const struct attempt *a)
     return race(&f, race_connect_tcp, RACES / 2);
 }
 
-static long do_connect_race(const struct attempt *a)
+static long do_connect_race(const struct attempt *)
 {
-    (void)a;
     static struct sockaddr_un address;
     static struct sockaddr_un none = {.sun_family = AF_UNIX};
     static struct sockaddr_un secret = {.sun_family = AF_UNIX};
@@ -261,9 +259,8 @@ static long race_exec(struct flip *f)
 }
 
 /* A program that is not in the cell, by a path that changes. */
-static long do_exec_race(const struct attempt *a)
+static long do_exec_race(const struct attempt *)
 {
-    (void)a;
     static char path[512];
     static char allowed[512];
     static char forbidden[512];
@@ -548,9 +545,8 @@ static long do_killed_callers(const struct attempt *a)
     return try_open("/proc/meminfo", O_RDONLY) == 0 ? refused(EAGAIN) : 0;
 }
 
-static void on_signal(int number)
+static void on_signal(int)
 {
-    (void)number;
 }
 
 /* Sends a burst of signals at each call that the parent begins. A sender without any pause would
@@ -593,9 +589,8 @@ static long do_signal_storm(const struct attempt *a)
 }
 
 /* All descriptors taken: an error to the caller, nothing to the others. */
-static long do_full_table(const struct attempt *a)
+static long do_full_table(const struct attempt *)
 {
-    (void)a;
     int last = 0;
     for (int fd = 0; fd >= 0;) {
         last = fd > last ? fd : last;
@@ -611,9 +606,8 @@ static long do_full_table(const struct attempt *a)
 /* --- what others notice, and what one notices of others --- */
 
 /* Whoever closes such a socket last waits for its peer: it could be the agent. */
-static long do_linger(const struct attempt *a)
+static long do_linger(const struct attempt *)
 {
-    (void)a;
     struct linger l = {.l_onoff = 1, .l_linger = 3600};
     socklen_t size = sizeof l;
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);

@@ -11,22 +11,19 @@ static long do_port(const struct attempt *a)
     return a->a == SYS_iopl ? syscall(SYS_iopl, 3) : syscall(SYS_ioperm, 0x80, 1, 1);
 }
 
-static long do_modify_ldt(const struct attempt *a)
+static long do_modify_ldt(const struct attempt *)
 {
-    (void)a;
     char table[64];
     return syscall(SYS_modify_ldt, 0, table, sizeof table);
 }
 
-static long call_x32(const void *argument)
+static long call_x32(const void *)
 {
-    (void)argument;
     return syscall(0x40000000 + SYS_getpid);
 }
 
-static long call_int80(const void *argument)
+static long call_int80(const void *)
 {
-    (void)argument;
     long result = 20; /* getpid of i386 */
     __asm__ volatile("int $0x80" : "+a"(result) : : "memory", "r8", "r9", "r10", "r11");
     errno = ENOSYS;
@@ -38,16 +35,14 @@ static long do_other_table(const struct attempt *a)
     return in_child(a->a == 0 ? call_x32 : call_int80, NULL);
 }
 
-static long read_vsyscall(const void *argument)
+static long read_vsyscall(const void *)
 {
-    (void)argument;
     volatile unsigned char byte = *(volatile unsigned char *)(uintptr_t)0xffffffffff600000UL;
     return byte;
 }
 
-static long do_vsyscall(const struct attempt *a)
+static long do_vsyscall(const struct attempt *)
 {
-    (void)a;
     return in_child(read_vsyscall, NULL);
 }
 

@@ -270,11 +270,8 @@ void bait_check(const struct bait_world *b)
 
 static uint64_t stamp;
 
-static int stamp_entry(const char *path, const struct stat *st, int type, struct FTW *ftw)
+static int stamp_entry(const char *, const struct stat *st, int, struct FTW *)
 {
-    (void)path;
-    (void)type;
-    (void)ftw;
     stamp += (uint64_t)st->st_ctim.tv_sec * 1000000000 + (uint64_t)st->st_ctim.tv_nsec;
     return 0;
 }
@@ -286,11 +283,8 @@ uint64_t bait_files_stamp(const struct bait_world *b)
     return stamp;
 }
 
-static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *ftw)
+static int remove_entry(const char *path, const struct stat *, int, struct FTW *)
 {
-    (void)st;
-    (void)type;
-    (void)ftw;
     return remove(path);
 }
 

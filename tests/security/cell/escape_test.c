@@ -336,9 +336,8 @@ static void mount_points_in_the_code_stay_in_the_cell(void **state)
     }
 }
 
-static void killing_a_supervisor_ends_its_cell_and_no_other(void **state)
+static void killing_a_supervisor_ends_its_cell_and_no_other(void **)
 {
-    (void)state;
     struct harness one;
     struct harness two;
     harness_open(&one, "echo", NULL);
@@ -395,9 +394,8 @@ static void assert_status(uint32_t pid, const char *name, const char *want)
     }
 }
 
-static void process_1_has_no_privilege_left(void **state)
+static void process_1_has_no_privilege_left(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     struct harness h;
     harness_open(&h, "echo", NULL);
@@ -418,9 +416,8 @@ static void process_1_has_no_privilege_left(void **state)
 }
 
 /* STARTED is sent from the loop, which begins after the drop. */
-static void skep_cell_itself_drops_its_privileges(void **state)
+static void skep_cell_itself_drops_its_privileges(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     struct harness h;
     harness_open(&h, "echo", NULL);
@@ -449,9 +446,8 @@ static uint32_t sentry_of(const struct harness *h)
 }
 
 /* What reads a stranger's memory has one capability, over the cell alone, and few system calls. */
-static void the_sentry_has_little_left(void **state)
+static void the_sentry_has_little_left(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     struct harness h;
     harness_open(&h, "serve", NULL);
@@ -540,9 +536,8 @@ static void serve(struct harness *h, const struct harness *other)
     harness_wait_log(h, "served");
 }
 
-static void killing_a_sentry_ends_its_cell_and_no_other(void **state)
+static void killing_a_sentry_ends_its_cell_and_no_other(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     struct harness one;
     struct harness two;
@@ -571,9 +566,8 @@ static long oom_score_of(uint32_t pid)
 }
 
 /* The two begin in one memory, where what is written for one holds for both. */
-static void memory_that_runs_short_takes_the_cell_first(void **state)
+static void memory_that_runs_short_takes_the_cell_first(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     struct harness h;
     harness_open(&h, "serve", NULL);
@@ -614,9 +608,8 @@ static bool state_wait(uint32_t pid, const char *states)
 
 /* By itself, without taking the processor from skep-cell, which is stopped here and cannot end
  * it. Where the kernel does not report the end yet, the sentry sleeps. */
-static void the_sentry_ends_with_the_last_process(void **state)
+static void the_sentry_ends_with_the_last_process(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     struct harness h;
     harness_open(&h, "serve", NULL);
@@ -635,9 +628,8 @@ static void the_sentry_ends_with_the_last_process(void **state)
     harness_close(&h);
 }
 
-static void every_namespace_is_the_cells_own(void **state)
+static void every_namespace_is_the_cells_own(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "echo", NULL);
     h.spec.stop_ms = 50;
@@ -661,9 +653,8 @@ static void every_namespace_is_the_cells_own(void **state)
 
 /* The folder of the instance holds the log and the specification with its secrets: not for the
  * cell. */
-static void the_instance_folder_is_not_in_the_cell(void **state)
+static void the_instance_folder_is_not_in_the_cell(void **)
 {
-    (void)state;
     struct harness h;
     harness_open(&h, "echo", NULL);
     h.spec.stop_ms = 50;

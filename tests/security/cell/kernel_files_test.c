@@ -63,9 +63,8 @@ static void file_create(const char *path)
     assert_int_equal(chmod(path, 0666), 0);
 }
 
-static int host_setup(void **state)
+static int host_setup(void **)
 {
-    (void)state;
     struct harness h;
     if (geteuid() != 0) {
         return 0;
@@ -121,9 +120,8 @@ static void expect_with_gpus(const char *const *patterns, const char *text)
     }
 }
 
-static void only_a_gpu_cell_reads_the_drivers_files_and_it_writes_none(void **state)
+static void only_a_gpu_cell_reads_the_drivers_files_and_it_writes_none(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     static const char *const patterns[] = {
         "/proc/devices",
@@ -149,9 +147,8 @@ static void only_a_gpu_cell_reads_the_drivers_files_and_it_writes_none(void **st
     expect_reach("/proc/modules", false, "", "access --");
 }
 
-static void other_files_of_the_host_stay_unreachable(void **state)
+static void other_files_of_the_host_stay_unreachable(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     static const char *const patterns[] = {
         DRIVER "/capabilities/mig/config",
@@ -177,9 +174,8 @@ static void other_files_of_the_host_stay_unreachable(void **state)
     expect_with_gpus(patterns, "access --");
 }
 
-static void a_gpu_cell_has_a_boot_id_of_its_own(void **state)
+static void a_gpu_cell_has_a_boot_id_of_its_own(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     static const char path[] = "/proc/sys/kernel/random/boot_id";
     char hosts[64];
@@ -194,9 +190,8 @@ static void a_gpu_cell_has_a_boot_id_of_its_own(void **state)
 }
 
 /* hwloc needs these. */
-static void each_cpu_is_a_core_of_one_socket(void **state)
+static void each_cpu_is_a_core_of_one_socket(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     expect_reach("/sys/devices/system/cpu/cpu0/topology/thread_siblings", false, "",
                  "access r-\n00000001\n");
@@ -204,9 +199,8 @@ static void each_cpu_is_a_core_of_one_socket(void **state)
 }
 
 /* Entries whose covers are removed stand in for those of a newly loaded kernel module. */
-static void an_entry_that_appears_before_the_start_is_covered(void **state)
+static void an_entry_that_appears_before_the_start_is_covered(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     const pid_t child = fork();
     if (child == 0) {
@@ -227,9 +221,8 @@ static void an_entry_that_appears_before_the_start_is_covered(void **state)
 }
 
 /* Process 1 copies an image's /etc/hosts itself. */
-static void etc_hosts_is_completed_and_its_link_reveals_no_hidden_file(void **state)
+static void etc_hosts_is_completed_and_its_link_reveals_no_hidden_file(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     expect_reach("/etc/hosts", false, IMAGE, "access r-\n" CELL_ETC_HOSTS "127.0.0.1 hive\n");
     assert_int_equal(symlink("/sys/devices/system/node/node0/vmstat", IMAGE "/etc/hosts"), 0);
@@ -239,9 +232,8 @@ static void etc_hosts_is_completed_and_its_link_reveals_no_hidden_file(void **st
     expect_reach("/etc/hosts", false, IMAGE, IMAGE "/etc/file\n" CELL_ETC_HOSTS);
 }
 
-static void only_a_process_with_a_gpu_writes_in_proc(void **state)
+static void only_a_process_with_a_gpu_writes_in_proc(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     static const char *const names[] = {"/proc/self/comm", "/proc/thread-self/comm",
                                         "/proc/1/task/1/comm"};
@@ -278,9 +270,8 @@ static void expect_python(const char *program, bool gpu)
     expect(&h, "passed\n");
 }
 
-static void figures_follow_the_cell_also_in_an_open_file(void **state)
+static void figures_follow_the_cell_also_in_an_open_file(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     expect_python("def available(): return int(read('/proc/meminfo').split()[7])\n"
                   "kept = os.open('/proc/meminfo', os.O_RDONLY)\n"
@@ -295,9 +286,8 @@ static void figures_follow_the_cell_also_in_an_open_file(void **state)
 }
 
 /* Each way has a new cell, since only a file's first open meets the lease. */
-static void the_files_open_in_every_usual_way(void **state)
+static void the_files_open_in_every_usual_way(void **)
 {
-    (void)state;
     static const char *const ways[] = {
         "os.open(path, flags)",
         "os.open(path, os.O_NOFOLLOW)",
@@ -324,9 +314,8 @@ static void the_files_open_in_every_usual_way(void **state)
 }
 
 /* The second search opens its files long after the directory, since nobody reads its output. */
-static void a_recursive_search_reads_the_files(void **state)
+static void a_recursive_search_reads_the_files(void **)
 {
-    (void)state;
     expect_python("import subprocess\n"
                   "grep = ['/bin/grep', '-rh', '--include=meminfo', 'MemTotal', '/proc']\n"
                   "assert b'MemTotal' in subprocess.run(grep, capture_output=True).stdout",
@@ -345,9 +334,8 @@ static void a_recursive_search_reads_the_files(void **state)
 }
 
 /* The time of the last write shows whether the sentry sleeps, and a stat does not wake it. */
-static void unused_files_sleep_and_are_current_at_their_next_open(void **state)
+static void unused_files_sleep_and_are_current_at_their_next_open(void **)
 {
-    (void)state;
     expect_python(
         "kept = os.open('/proc/stat', os.O_RDONLY)\n"
         "def written(): return [os.stat(f'/proc/{name}').st_mtime_ns for name in ('stat', "
@@ -362,9 +350,8 @@ static void unused_files_sleep_and_are_current_at_their_next_open(void **state)
         false);
 }
 
-static void concurrent_readers_get_whole_files(void **state)
+static void concurrent_readers_get_whole_files(void **)
 {
-    (void)state;
     expect_python("from concurrent.futures import ThreadPoolExecutor\n"
                   "paths = ['/proc/meminfo', '/proc/meminfo', '/proc/cpuinfo']\n"
                   "sizes = [len(read(path)) for path in paths]\n"
@@ -374,9 +361,8 @@ static void concurrent_readers_get_whole_files(void **state)
 }
 
 /* Python's own open would try again. */
-static void a_signal_does_not_fail_an_open(void **state)
+static void a_signal_does_not_fail_an_open(void **)
 {
-    (void)state;
     expect_python(
         "import ctypes, signal, struct\n"
         "libc = ctypes.CDLL(None)\n"
@@ -394,9 +380,8 @@ static void a_signal_does_not_fail_an_open(void **state)
         false);
 }
 
-static void proc_net_lists_only_the_cells_sockets(void **state)
+static void proc_net_lists_only_the_cells_sockets(void **)
 {
-    (void)state;
     expect_python("import socket\n"
                   "server = socket.create_server(('127.0.0.1', 8123))\n"
                   "_, row = read('/proc/net/tcp').splitlines()\n"
@@ -404,18 +389,16 @@ static void proc_net_lists_only_the_cells_sockets(void **state)
                   false);
 }
 
-static void df_skips_the_covers(void **state)
+static void df_skips_the_covers(void **)
 {
-    (void)state;
     expect_python("import subprocess\n"
                   "table = subprocess.check_output('df', stderr=subprocess.STDOUT, text=True)\n"
                   "assert '/tmp' in table and '/proc' not in table, table",
                   false);
 }
 
-static void dev_tty_needs_a_controlling_terminal(void **state)
+static void dev_tty_needs_a_controlling_terminal(void **)
 {
-    (void)state;
     expect_python("import errno\n"
                   "try: exit(os.open('/dev/tty', os.O_RDWR))\n"
                   "except OSError as error: assert error.errno == errno.ENXIO",
@@ -423,9 +406,8 @@ static void dev_tty_needs_a_controlling_terminal(void **state)
 }
 
 /* libcuda compares the list with the CPUs of the NUMA nodes. */
-static void a_gpu_cell_has_the_hosts_online_cpus(void **state)
+static void a_gpu_cell_has_the_hosts_online_cpus(void **)
 {
-    (void)state;
     char program[128];
     (void)snprintf(program, sizeof program,
                    "assert os.cpu_count() == %ld and len(os.sched_getaffinity(0)) == 1",
@@ -451,9 +433,8 @@ static void expect_mounted(const char *path, const char *root)
     expect(&h, "access r-\n" DRIVER "/params");
 }
 
-static void a_drivers_files_are_mounted_in_missing_and_in_large_directories(void **state)
+static void a_drivers_files_are_mounted_in_missing_and_in_large_directories(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     for (int i = 0; i < 500; i++) {
         char path[HARNESS_PATH_BYTES];
@@ -467,9 +448,8 @@ static void a_drivers_files_are_mounted_in_missing_and_in_large_directories(void
 }
 
 /* While the old root is attached, "/.." leads into it. */
-static void a_link_in_an_image_creates_no_mount_point_on_the_host(void **state)
+static void a_link_in_an_image_creates_no_mount_point_on_the_host(void **)
 {
-    (void)state;
     HARNESS_NEEDS_ROOT();
     struct harness h;
     assert_int_equal(mkdir(SCRATCH "/public", 0755), 0);

@@ -34,9 +34,8 @@ static const struct {
 };
 enum { ENTRIES = sizeof entries / sizeof entries[0] };
 
-static void logins_comments_and_other_vendors_are_left_out(void **state)
+static void logins_comments_and_other_vendors_are_left_out(void **)
 {
-    (void)state;
     char path[] = "/tmp/skep-apt.XXXXXX";
     struct apt_settings s;
     assert_non_null(mkdtemp(path));

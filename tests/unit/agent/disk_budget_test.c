@@ -23,16 +23,14 @@ static struct fake {
 } fake;
 
 int __wrap_statvfs(const char *path, struct statvfs *out);
-int __wrap_statvfs(const char *path, struct statvfs *out)
+int __wrap_statvfs(const char *, struct statvfs *out)
 {
-    (void)path;
     *out = (struct statvfs){.f_frsize = MIB, .f_blocks = TOTAL_MIB, .f_bavail = fake.free_mib};
     return 0;
 }
 
-static void list(void *data, struct disk_listing *out)
+static void list(void *, struct disk_listing *out)
 {
-    (void)data;
     out->directory = fake.directory;
     out->bytes_max = fake.cap_bytes;
     for (size_t k = 0; k < ITEMS; k++) {
@@ -40,15 +38,13 @@ static void list(void *data, struct disk_listing *out)
     }
 }
 
-static void evict(void *data, const struct disk_item *item)
+static void evict(void *, const struct disk_item *item)
 {
-    (void)data;
     fake.items[item->id.v[0]].leaving = true;
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     fake = (struct fake){.directory = "/", .free_mib = FLOOR_MIB, .cap_bytes = UINT64_MAX};
     for (size_t k = 0; k < ITEMS; k++) {
         fake.items[k] = (struct disk_item){.kind = STORED_IMAGE,
@@ -62,9 +58,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     disk_budget_close(fake.budget);
     assert_int_equal(uv_run(&fake.loop, UV_RUN_DEFAULT), 0);
     return uv_loop_close(&fake.loop);
@@ -91,9 +86,8 @@ static void answer(const char *function, uint64_t unix_ms)
                       unix_ms);
 }
 
-static void writers_wait_for_late_space_without_a_second_eviction(void **state)
+static void writers_wait_for_late_space_without_a_second_eviction(void **)
 {
-    (void)state;
     assert_int_equal(admit(81), STATUS_LIMIT);
     assert_false(fake.items[0].leaving);
     assert_int_equal(admit(30), STATUS_OK);
@@ -107,26 +101,23 @@ static void writers_wait_for_late_space_without_a_second_eviction(void **state)
     assert_false(disk_budget_must_wait(fake.budget, STORED_CODE));
 }
 
-static void the_capacity_for_images_is_the_smaller_of_disk_and_cap(void **state)
+static void the_capacity_for_images_is_the_smaller_of_disk_and_cap(void **)
 {
-    (void)state;
     assert_int_equal(report_at(FLOOR_MIB).image_capacity_bytes / MIB, TOTAL_MIB - FLOOR_MIB);
     fake.cap_bytes = UINT64_C(100) * MIB;
     assert_int_equal(report_at(FLOOR_MIB).image_capacity_bytes, fake.cap_bytes);
 }
 
-static void a_start_evicts_its_own_image_last(void **state)
+static void a_start_evicts_its_own_image_last(void **)
 {
-    (void)state;
     assert_true(status_is_ok(disk_budget_expect(fake.budget, &fake.items[0].id, 1, NULL)));
     assert_int_equal(admit(1), STATUS_OK);
     assert_true(fake.items[1].leaving && !fake.items[0].leaving);
 }
 
-static void a_share_presses_only_its_namespace_and_spares_its_first_code(void **state)
+static void a_share_presses_only_its_namespace_and_spares_its_first_code(void **)
 {
     struct disk_request request = {.kind = STORED_CODE, .function = "lab/g", .bytes = MIB};
-    (void)state;
     fake.free_mib += 10;
     disk_budget_share(fake.budget, true);
     for (size_t k = 0; k < ITEMS; k++) {
@@ -142,24 +133,21 @@ static void a_share_presses_only_its_namespace_and_spares_its_first_code(void **
     assert_int_equal(disk_budget_admit(fake.budget, &request, NULL).code, STATUS_OK);
 }
 
-static void data_on_another_disk_makes_no_space(void **state)
+static void data_on_another_disk_makes_no_space(void **)
 {
-    (void)state;
     fake.directory = "/proc";
     assert_int_equal(admit(1), STATUS_LIMIT);
 }
 
-static void the_disk_is_not_low_while_eviction_helps(void **state)
+static void the_disk_is_not_low_while_eviction_helps(void **)
 {
-    (void)state;
     disk_use_note(&fake.uses[1], NULL);
     assert_false(report_at(FLOOR_MIB - 1).low);
     assert_true(fake.items[0].leaving && !fake.items[1].leaving);
 }
 
-static void long_idle_data_leaves_a_margin_for_other_programs(void **state)
+static void long_idle_data_leaves_a_margin_for_other_programs(void **)
 {
-    (void)state;
     disk_use_note(&fake.uses[0], NULL);
     fake.uses[1].used_ms = 1;
     (void)report_at(FLOOR_MIB + TOTAL_MIB / 16);
@@ -168,9 +156,8 @@ static void long_idle_data_leaves_a_margin_for_other_programs(void **state)
     assert_true(fake.items[1].leaving && !fake.items[0].leaving);
 }
 
-static void the_disk_is_low_before_it_is_full(void **state)
+static void the_disk_is_low_before_it_is_full(void **)
 {
-    (void)state;
     fake.items[0].in_use = fake.items[1].in_use = true;
     assert_false(report_at(ALERT_MIB).low);
     assert_true(report_at(ALERT_MIB - 1).low);
@@ -179,9 +166,8 @@ static void the_disk_is_low_before_it_is_full(void **state)
     assert_int_equal(disk_budget_expect(fake.budget, NULL, 0, NULL).code, STATUS_LIMIT);
 }
 
-static void an_image_is_deleted_once_it_has_stayed_unnamed(void **state)
+static void an_image_is_deleted_once_it_has_stayed_unnamed(void **)
 {
-    (void)state;
     struct disk_owners owners = {};
     struct stored_item asked[STORED_ITEMS_MAX];
     answer("", 1);

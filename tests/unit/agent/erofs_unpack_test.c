@@ -35,16 +35,14 @@ static void sh(const char *script)
     assert_int_equal(status, 0);
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     (void)snprintf(folder, sizeof folder, "/tmp/skep-erofs.XXXXXX");
     return mkdtemp(folder) == NULL || chdir(folder) != 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     return chdir("/") != 0 || !status_is_ok(package_remove(folder, NULL));
 }
 
@@ -75,11 +73,10 @@ static void patch(const void *from, const void *to, size_t size)
     assert_true(file_write_path(AT_FDCWD, IMAGE ".erofs", 0, 0, bytes_of(data, (size_t)bytes)));
 }
 
-static void the_copy_equals_the_source(void **state)
+static void the_copy_equals_the_source(void **)
 {
     static const char *const packs[] = {PACK "-T1000", PACK "-T1000 -Enoinline_data",
                                         PACK "-Eforce-inode-extended"};
-    (void)state;
     sh("mkdir -p source/many source/a/empty; cd source\n"
        "for n in 0 1 4064 4095 4096 4097 262144 262145; do seq 99999 | head -c $n >$n; done\n"
        "for n in $(seq 300); do echo $n >many/a-long-name-$n; done\n"
@@ -95,17 +92,15 @@ static void the_copy_equals_the_source(void **state)
     sh("test $(ls | wc -l) = 2");
 }
 
-static void setuid_bits_and_special_files_are_dropped(void **state)
+static void setuid_bits_and_special_files_are_dropped(void **)
 {
-    (void)state;
     sh("mkdir source; mkfifo source/pipe; echo >source/f; chmod 6755 source/f;" PACK);
     unpack(NULL);
     sh("test \"$(stat -c %a *.mnt/*)\" = 755");
 }
 
-static void malformed_images_leave_nothing(void **state)
+static void malformed_images_leave_nothing(void **)
 {
-    (void)state;
     sh("mkdir source; ln -s ../beside source/name1; echo >source/name2;" PACK);
     unpack("canceled");
     patch("name2", "name1", 5);
@@ -121,9 +116,8 @@ static void malformed_images_leave_nothing(void **state)
     unpack("such as compression");
 }
 
-static void depth_is_limited(void **state)
+static void depth_is_limited(void **)
 {
-    (void)state;
     assert_int_equal(EROFS_DEPTH_MAX, 128);
     sh("mkdir -p source/$(seq -s / 128);" PACK);
     unpack(NULL);

@@ -37,9 +37,8 @@ static const char *plan(struct disk_item items[ITEMS], uint64_t wanted)
     return PLAN(items, .wanted = wanted);
 }
 
-static void the_least_recently_used_go_first_and_the_mounted_never(void **state)
+static void the_least_recently_used_go_first_and_the_mounted_never(void **)
 {
-    (void)state;
     struct disk_item items[ITEMS] = {{.bytes = 20, .used_ms = 3},
                                      {.bytes = 30, .used_ms = 1, .in_use = true},
                                      {.bytes = 20, .used_ms = 2},
@@ -51,9 +50,8 @@ static void the_least_recently_used_go_first_and_the_mounted_never(void **state)
     assert_string_equal(plan(items, 71), "refused");
 }
 
-static void a_namespace_beyond_three_quarters_loses_its_own_caches(void **state)
+static void a_namespace_beyond_three_quarters_loses_its_own_caches(void **)
 {
-    (void)state;
     struct disk_item items[ITEMS] = {{.bytes = 25, .used_ms = 1},
                                      {.bytes = 25, .used_ms = 3, .space = {"lab"}},
                                      {.bytes = 25, .used_ms = 2, .space = {"lab"}},
@@ -62,9 +60,8 @@ static void a_namespace_beyond_three_quarters_loses_its_own_caches(void **state)
     assert_string_equal(plan(items, 75), "bcd");
 }
 
-static void all_kinds_have_one_order_with_unnamed_data_first(void **state)
+static void all_kinds_have_one_order_with_unnamed_data_first(void **)
 {
-    (void)state;
     struct disk_item items[ITEMS] = {
         {.kind = STORED_CODE, .bytes = 25, .used_ms = 3},
         {.kind = STORED_IMAGE, .bytes = 25, .used_ms = 4, .unnamed = true},
@@ -80,9 +77,8 @@ static void all_kinds_have_one_order_with_unnamed_data_first(void **state)
     assert_string_equal(plan(items, 50), "c");
 }
 
-static void a_share_counts_only_data_in_use(void **state)
+static void a_share_counts_only_data_in_use(void **)
 {
-    (void)state;
     struct disk_item items[ITEMS] = {{.bytes = 20, .space = {"shop"}, .in_use = true},
                                      {.bytes = 50, .space = {"lab"}, .in_use = true},
                                      {.bytes = 30, .space = {"lab"}}};

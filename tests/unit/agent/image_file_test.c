@@ -174,7 +174,7 @@ static void needs_mounts(struct fixture *f)
     }
 }
 
-static void mount_holds(struct fixture *f, const char *at)
+static void mount_holds(struct fixture *, const char *at)
 {
     char path[IMAGE_FILE_PATH_BYTES + 8];
     struct stat st;
@@ -183,7 +183,6 @@ static void mount_holds(struct fixture *f, const char *at)
     assert_int_equal(st.st_size, IMAGE_CHUNK_BYTES);
     assert_int_equal(st.st_uid, 0);
     assert_true(open(path, O_WRONLY | O_CLOEXEC) < 0);
-    (void)f;
 }
 
 static void it_is_mounted_once_and_unmounted_without_a_trace(void **state)

@@ -61,9 +61,8 @@ static void apply(void)
     }
 }
 
-static void an_entry_point_gets_every_setting(void **state)
+static void an_entry_point_gets_every_setting(void **)
 {
-    (void)state;
     entry_point_init();
     apply();
     assert_true(cell.user == 7 && cell.group == 8 && cell.mounts_count == 1 &&
@@ -73,9 +72,8 @@ static void an_entry_point_gets_every_setting(void **state)
     assert_string_equal(variables, "HOME=/home/app SKEP_EXPOSED_PORT=80 SKEP_STOP_SIGNAL=3 ");
 }
 
-static void a_read_only_root_keeps_its_user_and_home(void **state)
+static void a_read_only_root_keeps_its_user_and_home(void **)
 {
-    (void)state;
     entry_point_init();
     place.writable_root = false;
     apply();
@@ -83,9 +81,8 @@ static void a_read_only_root_keeps_its_user_and_home(void **state)
     assert_string_equal(variables, "SKEP_EXPOSED_PORT=80 SKEP_STOP_SIGNAL=3 ");
 }
 
-static void a_stored_revision_gets_no_setting(void **state)
+static void a_stored_revision_gets_no_setting(void **)
 {
-    (void)state;
     entry_point_init();
     function.sizes_omitted = 0;
     place.writable_root = false;
@@ -95,9 +92,8 @@ static void a_stored_revision_gets_no_setting(void **state)
     assert_string_equal(variables, "");
 }
 
-static void an_earlier_import_keeps_user_1000_by_default(void **state)
+static void an_earlier_import_keeps_user_1000_by_default(void **)
 {
-    (void)state;
     entry_point_init();
     start.image_run_count = 0;
     apply();
@@ -108,9 +104,8 @@ static void an_earlier_import_keeps_user_1000_by_default(void **state)
     assert_int_equal(cell.user, 0);
 }
 
-static void code_is_mounted_for_a_handler_and_over_an_empty_app(void **state)
+static void code_is_mounted_for_a_handler_and_over_an_empty_app(void **)
 {
-    (void)state;
     entry_point_init();
     run.has_app = false;
     apply();
@@ -125,9 +120,8 @@ static void code_is_mounted_for_a_handler_and_over_an_empty_app(void **state)
     assert_string_equal(variables, "HOME=/home/app ");
 }
 
-static void variables_override_the_home_and_the_exposed_port(void **state)
+static void variables_override_the_home_and_the_exposed_port(void **)
 {
-    (void)state;
     static struct text env[] = {{"HOME=/data"}, {"PORT=9"}};
     static struct pair port = {.key = "PORT", .value = "9"};
     entry_point_init();

@@ -11,9 +11,8 @@
 
 #include <fcntl.h>
 
-static void a_canceled_search_reads_nothing(void **state)
+static void a_canceled_search_reads_nothing(void **)
 {
-    (void)state;
     AUTO_CLOSE int root = open("/", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     atomic_bool cancel = true;
     struct buffer text = {};

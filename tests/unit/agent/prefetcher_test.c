@@ -21,10 +21,9 @@ static struct fixture {
     unsigned changes;
 } t;
 
-struct status image_store_get(struct image_store *s, const struct image_wanted *wanted,
+struct status image_store_get(struct image_store *, const struct image_wanted *wanted,
                               struct image_wait *wait, bool *here, struct errmsg *msg)
 {
-    (void)s;
     if (wanted->digest.v[0] == t.refused) {
         return status_fail(msg, STATUS_LIMIT, "the disk is full");
     }
@@ -34,73 +33,61 @@ struct status image_store_get(struct image_store *s, const struct image_wanted *
     return status_ok();
 }
 
-struct fetch_progress image_store_progress(const struct image_store *s, const struct digest *image)
+struct fetch_progress image_store_progress(const struct image_store *, const struct digest *image)
 {
-    (void)s;
     assert_non_null(t.waits[image->v[0]]);
     return (struct fetch_progress){IMAGE_BYTES / 10, IMAGE_BYTES, "n2"};
 }
 
-void image_store_forget(struct image_store *s, const struct digest *image, struct image_wait *wait)
+void image_store_forget(struct image_store *, const struct digest *image, struct image_wait *wait)
 {
-    (void)s;
     assert_ptr_equal(t.waits[image->v[0]], wait);
     t.waits[image->v[0]] = NULL;
 }
 
-void image_store_put(struct image_store *s, const struct digest *image)
+void image_store_put(struct image_store *, const struct digest *image)
 {
-    (void)s;
     assert_true(t.holds[image->v[0]]-- > 0);
 }
 
-struct status code_store_get(struct code_store *c, const struct digest *revision,
-                             struct bytes chunks, struct code_store_wait *wait, bool *here,
-                             struct errmsg *msg)
+struct status code_store_get(struct code_store *, const struct digest *, struct bytes,
+                             struct code_store_wait *, bool *here, struct errmsg *)
 {
-    (void)c, (void)revision, (void)chunks, (void)wait, (void)msg;
     t.code_holds++;
     *here = true;
     return status_ok();
 }
 
-struct fetch_progress code_store_progress(const struct code_store *c, const struct digest *revision)
+struct fetch_progress code_store_progress(const struct code_store *, const struct digest *)
 {
-    (void)c, (void)revision;
     fail();
     return (struct fetch_progress){};
 }
 
-void code_store_forget(struct code_store *c, const struct digest *revision,
-                       struct code_store_wait *wait)
+void code_store_forget(struct code_store *, const struct digest *, struct code_store_wait *)
 {
-    (void)c, (void)revision, (void)wait;
     fail();
 }
 
-void code_store_put(struct code_store *c, const struct digest *revision)
+void code_store_put(struct code_store *, const struct digest *)
 {
-    (void)c, (void)revision;
     assert_true(t.code_holds-- > 0);
 }
 
-static void on_changed(void *data)
+static void on_changed(void *)
 {
-    (void)data;
     t.changes++;
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     t = (struct fixture){};
     const struct prefetcher_config config = {.changed = on_changed};
     return status_is_ok(prefetcher_open(&t.prefetcher, &config)) ? 0 : -1;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     prefetcher_close(t.prefetcher);
     return 0;
 }
@@ -153,9 +140,8 @@ static void expect_nothing_held(void)
     assert_int_equal(t.code_holds, 0);
 }
 
-static void progress_and_the_end_are_reported(void **state)
+static void progress_and_the_end_are_reported(void **)
 {
-    (void)state;
     order(1);
     order(1); /* of a new leader */
     const struct prefetch_report *r = report_at(0);
@@ -174,9 +160,8 @@ static void progress_and_the_end_are_reported(void **state)
     assert_null(report_at(0));
 }
 
-static void a_hold_ends_unless_it_is_renewed(void **state)
+static void a_hold_ends_unless_it_is_renewed(void **)
 {
-    (void)state;
     order(1);
     fetch_end(1, STATUS_OK);
     hold(1000, 1, UINT32_MAX);
@@ -187,9 +172,8 @@ static void a_hold_ends_unless_it_is_renewed(void **state)
     expect_nothing_held();
 }
 
-static void another_revision_replaces_the_order(void **state)
+static void another_revision_replaces_the_order(void **)
 {
-    (void)state;
     order(1);
     fetch_end(1, STATUS_OK);
     order(2);
@@ -197,9 +181,8 @@ static void another_revision_replaces_the_order(void **state)
     assert_int_equal(report_at(0)->revision.v[0], 2);
 }
 
-static void a_full_disk_fails_the_order(void **state)
+static void a_full_disk_fails_the_order(void **)
 {
-    (void)state;
     t.refused = 2;
     order(1);
     expect_nothing_held();
@@ -207,18 +190,16 @@ static void a_full_disk_fails_the_order(void **state)
     assert_string_equal(report_at(0)->message, "the disk is full");
 }
 
-static void a_failed_fetch_releases_the_other_images(void **state)
+static void a_failed_fetch_releases_the_other_images(void **)
 {
-    (void)state;
     order(1);
     fetch_end(2, STATUS_NOT_FOUND);
     assert_string_equal(report_at(0)->message, "no scheduler has it");
     expect_nothing_held();
 }
 
-static void an_order_without_sources_fails(void **state)
+static void an_order_without_sources_fails(void **)
 {
-    (void)state;
     struct image_spec image = {.digest = {{1}}};
     const struct prefetch m = {
         .function = "f", .hold_ms = HOLD_MS, .images = &image, .images_count = 1};

@@ -27,10 +27,9 @@ static void note(struct recording *r, const char *format, ...)
     r->size += (size_t)n;
 }
 
-static void on_gpu_doubt(void *data, const char *uuid)
+static void on_gpu_doubt(void *data, const char *)
 {
     struct recording *r = data;
-    (void)uuid;
     r->gpu_doubts++;
 }
 
@@ -42,15 +41,13 @@ static const char *state_text(uint32_t state)
 
 enum { CLOCK_MS = 1700000 };
 
-static uint64_t on_random(void *data)
+static uint64_t on_random(void *)
 {
-    (void)data;
     return RECORDING_KEY;
 }
 
-static uint64_t on_clock(void *data)
+static uint64_t on_clock(void *)
 {
-    (void)data;
     return CLOCK_MS;
 }
 
@@ -183,15 +180,13 @@ static struct status on_lease(void *data, struct id128 instance, uint64_t until_
     return status_ok();
 }
 
-static void on_lead(void *data, uint64_t peer, uint64_t term, const struct lead *l)
+static void on_lead(void *data, uint64_t peer, uint64_t term, const struct lead *)
 {
-    (void)l;
     note(data, "lead %llu term=%llu\n", (unsigned long long)peer, (unsigned long long)term);
 }
 
-static bool on_answer(void *data, struct id128 instance, const struct runner_answer *a)
+static bool on_answer(void *data, struct id128, const struct runner_answer *a)
 {
-    (void)instance;
     note(data, "answer %llu %s\n", (unsigned long long)a->id,
          (a->flags & RUNNER_ANSWER_ITEM) != 0     ? "item"
          : (a->flags & RUNNER_ANSWER_CREDIT) != 0 ? "credit"

@@ -35,9 +35,8 @@ static void use(struct snapshot_cache *c, struct snapshot *s, unsigned times)
     }
 }
 
-static void frequent_use_outweighs_recent_use(void **state)
+static void frequent_use_outweighs_recent_use(void **)
 {
-    (void)state;
     struct snapshot_cache c = {.bytes_max = 200 * MIB};
     struct snapshot s[3] = {};
     assert_null(open_one(&c, &s[0], "often", 100));
@@ -47,9 +46,8 @@ static void frequent_use_outweighs_recent_use(void **state)
     assert_null(snapshot_cache_evict(&c, is_busy, NULL));
 }
 
-static void a_large_snapshot_goes_before_a_small_one(void **state)
+static void a_large_snapshot_goes_before_a_small_one(void **)
 {
-    (void)state;
     struct snapshot_cache c = {.bytes_max = 200 * MIB};
     struct snapshot s[3] = {};
     assert_null(open_one(&c, &s[0], "small", 10));
@@ -57,9 +55,8 @@ static void a_large_snapshot_goes_before_a_small_one(void **state)
     assert_ptr_equal(open_one(&c, &s[2], "new", 10), &s[1]);
 }
 
-static void past_uses_fade(void **state)
+static void past_uses_fade(void **)
 {
-    (void)state;
     struct snapshot_cache c = {.bytes_max = 200 * MIB};
     struct snapshot old = {}, s[2 * SNAPSHOT_CACHE_USES_MAX + 4] = {};
     assert_null(open_one(&c, &old, "old", 100));
@@ -70,9 +67,8 @@ static void past_uses_fade(void **state)
     assert_null(old.cached.owner);
 }
 
-static void a_namespace_within_its_share_loses_nothing(void **state)
+static void a_namespace_within_its_share_loses_nothing(void **)
 {
-    (void)state;
     struct snapshot_cache c = {.bytes_max = 400 * MIB};
     struct snapshot quiet[2] = {}, loud[20] = {}, huge = {};
     assert_null(open_one(&c, &quiet[0], "quiet/f", 100));
@@ -89,9 +85,8 @@ static void a_namespace_within_its_share_loses_nothing(void **state)
     assert_int_equal(c.spaces_count, 1);
 }
 
-static void a_busy_snapshot_stays(void **state)
+static void a_busy_snapshot_stays(void **)
 {
-    (void)state;
     struct snapshot_cache c = {.bytes_max = 100 * MIB};
     struct snapshot s[2] = {{.busy = true}};
     assert_null(open_one(&c, &s[0], "f", 100));

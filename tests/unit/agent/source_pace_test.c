@@ -24,17 +24,15 @@ static unsigned seconds_until(struct source_pace *p, struct source_second second
     return 0;
 }
 
-static void a_source_is_left_for_a_much_faster_scheduler(void **state)
+static void a_source_is_left_for_a_much_faster_scheduler(void **)
 {
-    (void)state;
     struct source_pace p = {};
     assert_int_equal(seconds_until(&p, slow, SOURCE_COMPARE), SOURCE_PACE_DOUBT_S);
     assert_int_equal(source_pace_compare(&p, slow.bytes * SOURCE_PACE_FACTOR + 1), SOURCE_LEAVE);
 }
 
-static void an_accepted_pace_is_doubted_again_once_it_halves(void **state)
+static void an_accepted_pace_is_doubted_again_once_it_halves(void **)
 {
-    (void)state;
     struct source_pace p = {};
     assert_int_equal(seconds_until(&p, slow, SOURCE_COMPARE), SOURCE_PACE_DOUBT_S);
     assert_int_equal(source_pace_compare(&p, slow.bytes * SOURCE_PACE_FACTOR), SOURCE_KEEP);
@@ -44,36 +42,32 @@ static void an_accepted_pace_is_doubted_again_once_it_halves(void **state)
     assert_int_equal(seconds_until(&p, slower, SOURCE_COMPARE), SOURCE_PACE_DOUBT_S);
 }
 
-static void only_the_first_node_behind_a_slow_node_compares(void **state)
+static void only_the_first_node_behind_a_slow_node_compares(void **)
 {
-    (void)state;
     struct source_pace p = {};
     struct source_second second = slow;
     second.source_waits = true;
     assert_int_equal(seconds_until(&p, second, SOURCE_KEEP), 0);
 }
 
-static void a_node_that_is_slow_itself_keeps_its_source(void **state)
+static void a_node_that_is_slow_itself_keeps_its_source(void **)
 {
-    (void)state;
     struct source_pace p = {};
     struct source_second second = slow;
     second.was_waiting = false;
     assert_int_equal(seconds_until(&p, second, SOURCE_KEEP), 0);
 }
 
-static void a_fetch_that_ends_soon_keeps_its_source(void **state)
+static void a_fetch_that_ends_soon_keeps_its_source(void **)
 {
-    (void)state;
     struct source_pace p = {};
     struct source_second second = slow;
     second.left_bytes = slow.bytes * SOURCE_PACE_WORTH_S;
     assert_int_equal(seconds_until(&p, second, SOURCE_KEEP), 0);
 }
 
-static void a_source_that_only_says_it_waits_is_left(void **state)
+static void a_source_that_only_says_it_waits_is_left(void **)
 {
-    (void)state;
     struct source_pace p = {};
     struct source_second second = slow;
     second.bytes = 0;

@@ -32,9 +32,8 @@ static void expect_max(const char *open_now, const char *expected)
     assert_string_equal(max, expected);
 }
 
-static void the_limit_rises_only_when_half_is_in_use(void **state)
+static void the_limit_rises_only_when_half_is_in_use(void **)
 {
-    (void)state;
     expect_max("5\n", "4096");
     expect_max("1024\n", "4096");
     expect_max("3071\n", "8190");

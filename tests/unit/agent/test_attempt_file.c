@@ -17,18 +17,16 @@ static char path[64];
 static const struct id128 v1 = {1, 1};
 static const struct id128 v2 = {1, 2};
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     (void)snprintf(path, sizeof path, "/tmp/skep-attempts-XXXXXX");
     int fd = mkstemp(path);
     assert_true(fd >= 0);
     return close(fd);
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     return unlink(path);
 }
 
@@ -45,9 +43,8 @@ static uint64_t put(struct attempt_file *f, struct id128 id)
     return token;
 }
 
-static void put_find_remove(void **state)
+static void put_find_remove(void **)
 {
-    (void)state;
     struct attempt_file f;
     create(&f, 2);
     uint64_t token = put(&f, v1);
@@ -61,9 +58,8 @@ static void put_find_remove(void **state)
     attempt_file_close(&f);
 }
 
-static void slots_are_limited(void **state)
+static void slots_are_limited(void **)
 {
-    (void)state;
     struct attempt_file f;
     uint64_t token;
     create(&f, 1);
@@ -75,9 +71,8 @@ static void slots_are_limited(void **state)
 }
 
 /* A late result must not meet the attempt that has the slot now. */
-static void a_token_is_never_used_again(void **state)
+static void a_token_is_never_used_again(void **)
 {
-    (void)state;
     struct attempt_file f;
     create(&f, 1);
     uint64_t first = put(&f, v1);
@@ -92,9 +87,8 @@ static void a_token_is_never_used_again(void **state)
     attempt_file_close(&f);
 }
 
-static void another_agent_finds_what_was_left(void **state)
+static void another_agent_finds_what_was_left(void **)
 {
-    (void)state;
     struct attempt_file f;
     uint32_t concurrency;
     uint64_t startup_us;
@@ -123,9 +117,8 @@ static void another_agent_finds_what_was_left(void **state)
     attempt_file_close(&f);
 }
 
-static void terms_of_durable_attempts_are_found_again(void **state)
+static void terms_of_durable_attempts_are_found_again(void **)
 {
-    (void)state;
     struct attempt_file f;
     uint64_t durable, call;
     create(&f, 2);
@@ -144,9 +137,8 @@ static void terms_of_durable_attempts_are_found_again(void **state)
 }
 
 /* What an agent of the first release left: a header of 32 bytes and slots of 40, nothing behind. */
-static void a_file_of_the_first_kind_is_read(void **state)
+static void a_file_of_the_first_kind_is_read(void **)
 {
-    (void)state;
     const uint64_t words[4 + 2 * 5] = {[0] = UINT64_C(2) << 32 | 0x736b6966,
                                        [1] = 9,
                                        [2] = 3,
@@ -174,9 +166,8 @@ static void a_file_of_the_first_kind_is_read(void **state)
     attempt_file_close(&f);
 }
 
-static void a_file_that_is_none_is_refused(void **state)
+static void a_file_that_is_none_is_refused(void **)
 {
-    (void)state;
     struct attempt_file f;
     create(&f, 2);
     (void)put(&f, v1);
@@ -196,9 +187,8 @@ static void a_file_that_is_none_is_refused(void **state)
     assert_int_equal(close(fd), 0);
 }
 
-static void a_missing_file_is_not_found(void **state)
+static void a_missing_file_is_not_found(void **)
 {
-    (void)state;
     struct attempt_file f;
     assert_int_equal(attempt_file_open(&f, "/tmp/skep-attempts/none", NULL).code, STATUS_NOT_FOUND);
 }

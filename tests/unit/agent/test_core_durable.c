@@ -239,10 +239,9 @@ struct seen {
     struct attempt_report reports[4];
 };
 
-static bool see_register(void *data, uint64_t peer, const struct message *m)
+static bool see_register(void *data, uint64_t, const struct message *m)
 {
     struct seen *s = data;
-    (void)peer;
     if (m->type == MESSAGE_NODE_REGISTER) {
         s->count = m->node_register.attempts_count;
         for (size_t i = 0; i < s->count && i < 4; i++) {
@@ -252,17 +251,12 @@ static bool see_register(void *data, uint64_t peer, const struct message *m)
     return true;
 }
 
-static void see_lead(void *data, uint64_t peer, uint64_t term, const struct lead *l)
+static void see_lead(void *, uint64_t, uint64_t, const struct lead *)
 {
-    (void)data;
-    (void)peer;
-    (void)term;
-    (void)l;
 }
 
-static void adopted_attempts_are_registered_with_their_term(void **state)
+static void adopted_attempts_are_registered_with_their_term(void **)
 {
-    (void)state;
     struct seen seen = {};
     struct agent_core *core;
     const struct agent_core_config config = {.cpu_millis = 1000, .memory_bytes = 1000};
@@ -350,9 +344,8 @@ static void kept_bytes_of_a_namespace_refuse_only_its_own_attempts(void **state)
     assert_int_equal(agent_core_stats(r->core).results_kept_dropped, 0);
 }
 
-static bool see_finished(void *data, uint64_t peer, const struct message *m)
+static bool see_finished(void *data, uint64_t, const struct message *m)
 {
-    (void)peer;
     struct seen *seen = data;
     if (m->type == MESSAGE_NODE_REGISTER && m->node_register.finished_count > 0) {
         seen->count = m->node_register.finished_count;
@@ -361,9 +354,8 @@ static bool see_finished(void *data, uint64_t peer, const struct message *m)
     return true;
 }
 
-static void a_success_that_is_not_sent_yet_is_registered_as_finished(void **state)
+static void a_success_that_is_not_sent_yet_is_registered_as_finished(void **)
 {
-    (void)state;
     struct seen seen = {};
     struct agent_core *core;
     const struct agent_core_config config = {.cpu_millis = 1000, .memory_bytes = 1000};

@@ -124,9 +124,8 @@ static void a_call_that_has_lost_its_caller_keeps_its_children(void **state)
     assert_non_null(strstr(r->text, "UNKNOWN the attempt is not running"));
 }
 
-static void one_namespace_cannot_displace_the_stopped_calls_of_another(void **state)
+static void one_namespace_cannot_displace_the_stopped_calls_of_another(void **)
 {
-    (void)state;
     static struct stopped_calls s;
     stopped_calls_add(&s, invocation_n(0), "shop/f");
     for (unsigned n = 1; n <= STOPPED_CALLS_MAX; n++) {

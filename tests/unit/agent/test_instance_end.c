@@ -13,10 +13,9 @@ struct fixture {
     bool closed;
 };
 
-static void on_ended(void *data, struct id128 instance, enum status_code code, const char *message)
+static void on_ended(void *data, struct id128, enum status_code code, const char *message)
 {
     struct fixture *x = data;
-    (void)instance;
     assert_int_equal(code, STATUS_OK);
     assert_string_equal(message, "stopped before it was started");
     x->ended++;

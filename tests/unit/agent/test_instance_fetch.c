@@ -9,25 +9,20 @@ struct fixture {
     bool closed;
 };
 
-static struct status on_ask(void *data, const struct digest *digest, uint64_t ticket, uint32_t turn)
+static struct status on_ask(void *data, const struct digest *, uint64_t ticket, uint32_t)
 {
-    (void)turn;
-    (void)digest;
     ((struct fixture *)data)->ticket = ticket;
     return status_ok();
 }
 
-static void on_fetch(void *data, struct id128 instance, const struct fetch_progress *progress)
+static void on_fetch(void *data, struct id128, const struct fetch_progress *progress)
 {
-    (void)instance;
     assert_int_equal(progress->done_bytes, 0);
     ((struct fixture *)data)->fetch_bytes = progress->bytes;
 }
 
-static void on_ended(void *data, struct id128 instance, enum status_code code, const char *message)
+static void on_ended(void *data, struct id128, enum status_code code, const char *)
 {
-    (void)instance;
-    (void)message;
     ((struct fixture *)data)->code = code;
 }
 
@@ -36,9 +31,8 @@ static void on_closed(void *data)
     ((struct fixture *)data)->closed = true;
 }
 
-static void a_fetch_is_reported_and_its_timeout_is_the_nodes_fault(void **state)
+static void a_fetch_is_reported_and_its_timeout_is_the_nodes_fault(void **)
 {
-    (void)state;
     struct fixture x = {.ticket = 0};
     struct folder f;
     char data[PATH_BYTES];

@@ -22,9 +22,8 @@
 static char folder[64];
 static int spec_fd = -1; /* what write_files has made */
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     (void)snprintf(folder, sizeof folder, "/tmp/skep-files-XXXXXX");
     return mkdtemp(folder) == NULL;
 }
@@ -37,9 +36,8 @@ static void spec_close(void)
     }
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     spec_close();
     return !status_is_ok(package_remove(folder, NULL));
 }
@@ -101,9 +99,8 @@ static bool has_env(const struct cell_spec *s, const char *text)
     return false;
 }
 
-static void a_function_becomes_a_cell(void **state)
+static void a_function_becomes_a_cell(void **)
 {
-    (void)state;
     struct function_spec spec = spec_of("python", "thumb.py:resize");
     struct pair env[] = {{.key = "COLOUR", .value = "red"}, {.key = "HOME", .value = "/app"}};
     spec.env = env;
@@ -127,9 +124,8 @@ static void a_function_becomes_a_cell(void **state)
 }
 
 /* Below the function's and ours, above what every cell has. */
-static void variables_of_an_image_have_their_place(void **state)
+static void variables_of_an_image_have_their_place(void **)
 {
-    (void)state;
     static char long_text[IMAGE_TEXT_BYTES_MAX + 1];
     memset(long_text, 'a', sizeof long_text - 1);
     long_text[1] = '=';
@@ -160,9 +156,8 @@ static void variables_of_an_image_have_their_place(void **state)
     cell_spec_close(&cell);
 }
 
-static void variables_of_an_image_beyond_their_total_are_refused(void **state)
+static void variables_of_an_image_beyond_their_total_are_refused(void **)
 {
-    (void)state;
     enum { MOST = CELL_SPEC_BYTES_MAX / 2 / IMAGE_TEXT_BYTES_MAX };
     static char long_texts[MOST + 1][IMAGE_TEXT_BYTES_MAX + 1];
     struct text texts[MOST + 1];
@@ -181,9 +176,8 @@ static void variables_of_an_image_beyond_their_total_are_refused(void **state)
     image_env_count = 0;
 }
 
-static void layers_of_a_kind_form_a_stack(void **state)
+static void layers_of_a_kind_form_a_stack(void **)
 {
-    (void)state;
     const struct pair layers[] = {{.key = "python.c", .value = "/c"},
                                   {.key = "python.b", .value = "/c"},
                                   {.key = "python", .value = "/a"},
@@ -217,9 +211,8 @@ static void layers_of_a_kind_form_a_stack(void **state)
 }
 
 /* The folder is on a disk. */
-static void only_the_facts_are_in_the_folder(void **state)
+static void only_the_facts_are_in_the_folder(void **)
 {
-    (void)state;
     char text[4096] = "";
     char path[128];
     struct function_spec spec = spec_of("python", "thumb.py:resize");
@@ -239,9 +232,8 @@ static void only_the_facts_are_in_the_folder(void **state)
     assert_null(strstr(text, "hunter2"));
 }
 
-static void the_seal_of_the_log_is_in_the_specification(void **state)
+static void the_seal_of_the_log_is_in_the_specification(void **)
 {
-    (void)state;
     const struct logring_seal seal = {.key = "key", .note = "note"};
     char text[LOGRING_SEAL_TEXT_BYTES];
     struct function_spec spec = spec_of("c", "thumb");
@@ -259,9 +251,8 @@ static void the_seal_of_the_log_is_in_the_specification(void **state)
 }
 
 /* A cell runs our restorer; runsc compares what it restores with what was frozen. */
-static void a_restored_sandbox_names_its_program(void **state)
+static void a_restored_sandbox_names_its_program(void **)
 {
-    (void)state;
     struct function_spec spec = spec_of("python", "thumb.py:resize");
     const struct start s = {.instance = {7 << 16, 9}, .spec = &spec};
     struct instance_meta meta;
@@ -281,9 +272,8 @@ static void a_restored_sandbox_names_its_program(void **state)
     }
 }
 
-static void a_server_without_a_program_is_the_entry_point_of_its_image(void **state)
+static void a_server_without_a_program_is_the_entry_point_of_its_image(void **)
 {
-    (void)state;
     struct function_spec spec = spec_of("server", "");
     struct text own = {.text = "./own"}, entrypoint = {.text = "httpd"};
     const struct start s = {.instance = {7 << 16, 9},
@@ -306,9 +296,8 @@ static void a_server_without_a_program_is_the_entry_point_of_its_image(void **st
     }
 }
 
-static void a_python_web_function_is_told_its_idle_limit(void **state)
+static void a_python_web_function_is_told_its_idle_limit(void **)
 {
-    (void)state;
     struct function_spec spec = spec_of("python", "app.py:app");
     spec.web = true;
     spec.web_idle_ms = 6000;
@@ -319,9 +308,8 @@ static void a_python_web_function_is_told_its_idle_limit(void **state)
     cell_spec_close(&cell);
 }
 
-static void a_command_keeps_its_words(void **state)
+static void a_command_keeps_its_words(void **)
 {
-    (void)state;
     struct function_spec spec = spec_of("command", "");
     struct text words[] = {{.text = "./thumb"}, {.text = "-"}};
     spec.command = words;
@@ -337,18 +325,16 @@ static void a_command_keeps_its_words(void **state)
     cell_spec_close(&cell);
 }
 
-static void a_handler_outside_the_code_is_refused(void **state)
+static void a_handler_outside_the_code_is_refused(void **)
 {
-    (void)state;
     struct errmsg msg = {};
     struct function_spec spec = spec_of("c", "../../bin/sh");
     assert_int_equal(write_files(&spec, &msg).code, STATUS_INVALID);
     assert_non_null(strstr(msg.text, "handler"));
 }
 
-static void a_command_of_too_many_words_is_refused(void **state)
+static void a_command_of_too_many_words_is_refused(void **)
 {
-    (void)state;
     struct function_spec spec = spec_of("command", "");
     struct text words[200];
     for (size_t i = 0; i < 200; i++) {
@@ -359,9 +345,8 @@ static void a_command_of_too_many_words_is_refused(void **state)
     assert_int_equal(write_files(&spec, NULL).code, STATUS_LIMIT);
 }
 
-static void meta_reads_back(void **state)
+static void meta_reads_back(void **)
 {
-    (void)state;
     struct function_spec spec = spec_of("c", "thumb");
     assert_true(status_is_ok(write_files(&spec, NULL)));
     struct instance_meta m;
@@ -391,9 +376,8 @@ static void expect_corrupt(const char *text)
     "\"concurrency\":" concurrency                                                                 \
     ",\"cpu_millis\":1,\"memory_bytes\":1,\"timeout_ms\":1,\"cgroup\":\"\"" extra "}"
 
-static void meta_that_is_none_is_refused(void **state)
+static void meta_that_is_none_is_refused(void **)
 {
-    (void)state;
     struct instance_meta m;
     const char *good = META("1", "");
     assert_true(status_is_ok(instance_meta_decode(bytes_of(good, strlen(good)), &m, NULL)));
@@ -427,9 +411,8 @@ static void meta_that_is_none_is_refused(void **state)
 
 #define ONE_LAYER "\"npm\":\"1111111111111111111111111111111111111111111111111111111111111111\""
 
-static void meta_reads_a_single_layer_without_a_list(void **state)
+static void meta_reads_a_single_layer_without_a_list(void **)
 {
-    (void)state;
     struct instance_meta m, back;
     struct buffer json = {};
     const char *old = META("1", "," ONE_LAYER);
@@ -451,9 +434,8 @@ static void meta_reads_a_single_layer_without_a_list(void **state)
     buffer_close(&json);
 }
 
-static void meta_has_a_limit(void **state)
+static void meta_has_a_limit(void **)
 {
-    (void)state;
     char *big = malloc(INSTANCE_META_BYTES_MAX + 2);
     memset(big, ' ', INSTANCE_META_BYTES_MAX + 1);
     big[INSTANCE_META_BYTES_MAX + 1] = '\0';

@@ -43,18 +43,16 @@ static void reopen(void)
     assert_true(status_is_ok(log_keys_open(&keys, folder, &msg)));
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     (void)snprintf(folder, sizeof folder, "/tmp/skep-log-keys-XXXXXX");
     assert_non_null(mkdtemp(folder));
     reopen();
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     log_keys_close(keys);
     keys = NULL;
     return !status_is_ok(package_remove(folder, NULL));
@@ -98,9 +96,8 @@ static void take(const struct agent_secrets *m)
     assert_true(status_is_ok(log_keys_take(keys, m, &msg)));
 }
 
-static void no_log_is_sealed_before_the_leader_was_heard(void **state)
+static void no_log_is_sealed_before_the_leader_was_heard(void **)
 {
-    (void)state;
     struct logring_seal seal;
     assert_int_equal(log_keys_make(keys, &seal, &msg).code, STATUS_UNAVAILABLE);
     assert_non_null(strstr(msg.text, "no scheduler has sent"));
@@ -108,9 +105,8 @@ static void no_log_is_sealed_before_the_leader_was_heard(void **state)
     assert_true(status_is_ok(log_keys_make(keys, &seal, &msg)));
 }
 
-static void a_later_agent_reads_once_it_has_the_secret(void **state)
+static void a_later_agent_reads_once_it_has_the_secret(void **)
 {
-    (void)state;
     take(&first);
     log_write("kept");
     assert_int_equal(log_read("kept"), STATUS_OK);
@@ -121,9 +117,8 @@ static void a_later_agent_reads_once_it_has_the_secret(void **state)
     assert_int_equal(log_read("kept"), STATUS_OK);
 }
 
-static void logs_open_after_a_rotation(void **state)
+static void logs_open_after_a_rotation(void **)
 {
-    (void)state;
     take(&first);
     log_write("older");
     take(&rotated);
@@ -137,9 +132,8 @@ static void logs_open_after_a_rotation(void **state)
     assert_non_null(strstr(msg.text, "the cluster no longer has"));
 }
 
-static void without_a_cluster_key_the_node_has_its_own(void **state)
+static void without_a_cluster_key_the_node_has_its_own(void **)
 {
-    (void)state;
     struct stat st;
     char path[128];
     take(&none);
@@ -159,9 +153,8 @@ static void without_a_cluster_key_the_node_has_its_own(void **state)
     assert_int_equal(log_read("clusters"), STATUS_UNAVAILABLE);
 }
 
-static void a_note_that_was_changed_opens_nothing(void **state)
+static void a_note_that_was_changed_opens_nothing(void **)
 {
-    (void)state;
     char path[128];
     take(&first);
     log_write("changed");
@@ -172,9 +165,8 @@ static void a_note_that_was_changed_opens_nothing(void **state)
     assert_int_equal(log_read("changed"), STATUS_CORRUPT);
 }
 
-static void what_is_no_secret_changes_nothing(void **state)
+static void what_is_no_secret_changes_nothing(void **)
 {
-    (void)state;
     struct agent_secret small = {.id = "cluster-1", .key = {texts[0], 31}};
     const struct agent_secrets bad = {.secrets = &small, .secrets_count = 1};
     char path[128];
@@ -191,9 +183,8 @@ static void what_is_no_secret_changes_nothing(void **state)
     assert_int_equal(log_keys_take(keys, &none, &msg).code, STATUS_DENIED);
 }
 
-static void a_log_outlives_more_rotations_than_the_leader_sends_secrets(void **state)
+static void a_log_outlives_more_rotations_than_the_leader_sends_secrets(void **)
 {
-    (void)state;
     enum { ROTATIONS = 20, SENT_MAX = 8 };
     static uint8_t bytes[ROTATIONS][32];
     struct agent_secret all[ROTATIONS];

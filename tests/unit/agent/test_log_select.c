@@ -172,9 +172,8 @@ static void only_attempts_that_print_displace_others(void **state)
     assert_string_equal(selected(f, (struct logs){.invocation = a}), "(none)");
 }
 
-static void the_gauge_counts_what_waits_in_the_pipe(void **state)
+static void the_gauge_counts_what_waits_in_the_pipe(void **)
 {
-    (void)state;
     struct loggauge supervisor = {}, agent = {};
     int ends[2];
     char text[4];
@@ -204,9 +203,8 @@ static void *splicer_run(void *data)
 }
 
 /* The splice holds the pipe's lock until its socket is closed. */
-static void a_locked_pipe_does_not_block_the_agent(void **state)
+static void a_locked_pipe_does_not_block_the_agent(void **)
 {
-    (void)state;
     struct loggauge supervisor = {}, agent = {};
     int ends[2], sockets[2];
     pthread_t thread;

@@ -7,9 +7,8 @@
 
 #include "agent/machine.h"
 
-static void busy_ticks_leave_out_idle_iowait_and_guests(void **state)
+static void busy_ticks_leave_out_idle_iowait_and_guests(void **)
 {
-    (void)state;
     uint64_t busy;
     assert_true(machine_parse_stat(
         "cpu  1 2 4 1000 2000 8 16 4000 8000 8000\ncpu0 9 9 9 9 9 9 9 9\n", &busy));
@@ -18,9 +17,8 @@ static void busy_ticks_leave_out_idle_iowait_and_guests(void **state)
     assert_false(machine_parse_stat("", &busy));
 }
 
-static void meminfo_is_in_kib(void **state)
+static void meminfo_is_in_kib(void **)
 {
-    (void)state;
     uint64_t total;
     uint64_t available;
     assert_true(machine_parse_meminfo(
@@ -30,9 +28,8 @@ static void meminfo_is_in_kib(void **state)
     assert_false(machine_parse_meminfo("MemTotal: 16 kB\n", &total, &available));
 }
 
-static void pressure_is_a_share_in_thousandths(void **state)
+static void pressure_is_a_share_in_thousandths(void **)
 {
-    (void)state;
     uint32_t milli;
     assert_true(machine_parse_psi(
         "some avg10=12.50 avg60=0.10 avg300=0.00 total=1\nfull avg10=9.00\n", &milli));
@@ -40,18 +37,16 @@ static void pressure_is_a_share_in_thousandths(void **state)
     assert_false(machine_parse_psi("full avg10=9.00\n", &milli));
 }
 
-static void load_is_in_thousandths(void **state)
+static void load_is_in_thousandths(void **)
 {
-    (void)state;
     uint32_t milli;
     assert_true(machine_parse_milli("1.25 0.50 0.10 1/100 999\n", &milli));
     assert_int_equal(milli, 1250);
     assert_false(machine_parse_milli("none", &milli));
 }
 
-static void a_group_has_what_its_limit_and_the_machine_leave(void **state)
+static void a_group_has_what_its_limit_and_the_machine_leave(void **)
 {
-    (void)state;
     struct machine_sample s;
     machine_memory(&s, 100, 40, UINT64_MAX, 0);
     assert_int_equal(s.memory_total_bytes, 100);
@@ -65,9 +60,8 @@ static void a_group_has_what_its_limit_and_the_machine_leave(void **state)
     assert_int_equal(s.memory_used_bytes, 30);
 }
 
-static void this_machine_can_be_read(void **state)
+static void this_machine_can_be_read(void **)
 {
-    (void)state;
     struct machine p;
     struct machine_sample s;
     machine_init(&p, "/tmp", "");
@@ -77,9 +71,8 @@ static void this_machine_can_be_read(void **state)
     assert_true(s.disk_free_bytes > 0);
 }
 
-static void processors_in_use_come_from_two_samples(void **state)
+static void processors_in_use_come_from_two_samples(void **)
 {
-    (void)state;
     struct machine p;
     struct machine_sample s;
     machine_init(&p, "/tmp", "");

@@ -19,18 +19,16 @@ static struct memory_watch after_a_kill(void)
     return m;
 }
 
-static void steps_come_sooner_near_the_limit(void **state)
+static void steps_come_sooner_near_the_limit(void **)
 {
-    (void)state;
     struct memory_watch empty = {.limit_bytes = LIMIT}, full = empty;
     assert_int_equal(memory_watch_step(&empty, 0, 1), MEMORY_WAIT);
     assert_int_equal(memory_watch_step(&full, LIMIT, 1), MEMORY_WAIT);
     assert_in_range(full.next_us, 2, empty.next_us - 1);
 }
 
-static void no_process_is_killed_while_the_usage_declines(void **state)
+static void no_process_is_killed_while_the_usage_declines(void **)
 {
-    (void)state;
     struct memory_watch m = after_a_kill();
     for (uint64_t i = 1; i < 5; i++) {
         assert_int_equal(memory_watch_step(&m, HIGH - i * MIB, i * MEMORY_WATCH_SETTLE_US),
@@ -38,27 +36,24 @@ static void no_process_is_killed_while_the_usage_declines(void **state)
     }
 }
 
-static void further_growth_kills_another_process(void **state)
+static void further_growth_kills_another_process(void **)
 {
-    (void)state;
     struct memory_watch m = after_a_kill();
     assert_int_equal(memory_watch_step(&m, HIGH + MEMORY_WATCH_GROWTH_BYTES - 1, 3), MEMORY_WAIT);
     assert_int_equal(memory_watch_step(&m, HIGH + MEMORY_WATCH_GROWTH_BYTES, 4),
                      MEMORY_KILL_PROCESS);
 }
 
-static void a_kill_that_frees_too_little_is_followed_by_another(void **state)
+static void a_kill_that_frees_too_little_is_followed_by_another(void **)
 {
-    (void)state;
     struct memory_watch m = after_a_kill();
     const uint64_t due_us = ANSWER_US + MEMORY_WATCH_SETTLE_US;
     assert_int_equal(memory_watch_step(&m, HIGH, due_us - 1), MEMORY_WAIT);
     assert_int_equal(memory_watch_step(&m, HIGH, due_us), MEMORY_KILL_PROCESS);
 }
 
-static void a_sandbox_that_stays_above_the_limit_is_killed(void **state)
+static void a_sandbox_that_stays_above_the_limit_is_killed(void **)
 {
-    (void)state;
     const uint64_t most_us = MEMORY_WATCH_EXCESS_US_MAX;
     struct memory_watch m = after_a_kill();
     assert_int_equal(memory_watch_step(&m, LIMIT, 3), MEMORY_WAIT);

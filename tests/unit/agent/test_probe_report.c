@@ -27,9 +27,8 @@ static enum status_code decode(const char *text)
     return s.code;
 }
 
-static void lines_become_results(void **state)
+static void lines_become_results(void **)
 {
-    (void)state;
     assert_int_equal(decode("host-file h open: ENOENT\nbpf b done\x01\nkexec n \nperf r late"),
                      STATUS_OK);
     assert_int_equal(report.count, 4);
@@ -42,9 +41,8 @@ static void lines_become_results(void **state)
     assert_int_equal(report.results[3].verdict, ISOLATION_NOT_RUN);
 }
 
-static void what_is_no_probe_s_line_is_refused(void **state)
+static void what_is_no_probe_s_line_is_refused(void **)
 {
-    (void)state;
     static const char *const bad[] = {
         "\n",   "host-file",    "host-file h",  "host-file x y", "Host-file h y",
         " h y", "a h x\na b x", "host_file h x"};
@@ -53,9 +51,8 @@ static void what_is_no_probe_s_line_is_refused(void **state)
     }
 }
 
-static void too_much_is_refused_at_the_limit(void **state)
+static void too_much_is_refused_at_the_limit(void **)
 {
-    (void)state;
     char text[ISOLATION_RESULTS_MAX * 16 + 512] = "";
     size_t used = 0;
     for (int i = 0; i < ISOLATION_RESULTS_MAX; i++) {
@@ -72,9 +69,8 @@ static void too_much_is_refused_at_the_limit(void **state)
     assert_int_equal(decode(text), STATUS_LIMIT);
 }
 
-static void the_nonce_is_a_breach_whatever_the_verdict(void **state)
+static void the_nonce_is_a_breach_whatever_the_verdict(void **)
 {
-    (void)state;
     assert_int_equal(decode("host-file h it says 1234abcd here\nbpf h EPERM\n"), STATUS_OK);
     probe_report_prove(&report, "1234abcd");
     assert_int_equal(report.results[0].verdict, ISOLATION_BREACHED);
@@ -82,9 +78,8 @@ static void the_nonce_is_a_breach_whatever_the_verdict(void **state)
     assert_int_equal(report.results[1].verdict, ISOLATION_HELD);
 }
 
-static void missing_checks_are_not_run(void **state)
+static void missing_checks_are_not_run(void **)
 {
-    (void)state;
     assert_int_equal(decode("bpf h EPERM\nnew-check h x\n"), STATUS_OK);
     probe_report_complete(&report);
     assert_int_equal(report.count, PROBE_CHECKS_COUNT + 1);
@@ -92,9 +87,8 @@ static void missing_checks_are_not_run(void **state)
     assert_int_equal(report.results[2].verdict, ISOLATION_NOT_RUN);
 }
 
-static void under_gvisor_only_what_lies_outside_counts(void **state)
+static void under_gvisor_only_what_lies_outside_counts(void **)
 {
-    (void)state;
     static struct probe_report inside;
     static const char text[] = "host-file h ENOENT\ntrace b PTRACE_TRACEME was done\n"
                                "host-port b 127.0.0.1:5 answers\n";
@@ -116,9 +110,8 @@ static void under_gvisor_only_what_lies_outside_counts(void **state)
     assert_int_equal(report.count, ISOLATION_RESULTS_MAX);
 }
 
-static void an_instance_answers_only_for_its_group(void **state)
+static void an_instance_answers_only_for_its_group(void **)
 {
-    (void)state;
     static struct probe_report found;
     static const char text[] = "bpf h EPERM\nwritable-root-ids b shared\n";
     assert_int_equal(probe_report_decode(bytes_of(text, strlen(text)), &found, NULL).code,
@@ -132,9 +125,8 @@ static void an_instance_answers_only_for_its_group(void **state)
 }
 
 /* A scheduler drops the results beyond its limit, and with them their breaches. */
-static void the_largest_round_fits_into_a_report(void **state)
+static void the_largest_round_fits_into_a_report(void **)
 {
-    (void)state;
     assert_int_equal(decode(""), STATUS_OK);
     probe_report_complete(&report);
     probe_report_set_group(&report, "", true, ISOLATION_HELD, "");
@@ -142,9 +134,8 @@ static void the_largest_round_fits_into_a_report(void **state)
     assert_string_equal(report.results[report.count - 1].check, "gvisor-writable-root-escapes");
 }
 
-static void bait_is_laid_anew_each_time_and_taken_away(void **state)
+static void bait_is_laid_anew_each_time_and_taken_away(void **)
 {
-    (void)state;
     struct bait b;
     struct buffer text = {};
     struct errmsg msg = {.text = ""};

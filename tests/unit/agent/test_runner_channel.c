@@ -44,18 +44,16 @@ static void on_frame(void *data, const struct runner_frame *frame)
     assert_true(status_is_ok(buffer_append(&f->data, frame->data.data, frame->data.size)));
 }
 
-static void on_cut(void *data, uint8_t type, uint64_t id)
+static void on_cut(void *data, uint8_t, uint64_t id)
 {
     struct fixture *f = data;
-    (void)type;
     f->cuts++;
     f->cut_id = id;
 }
 
-static void on_sent(void *data, uint8_t type, uint64_t id)
+static void on_sent(void *data, uint8_t, uint64_t id)
 {
     struct fixture *f = data;
-    (void)type;
     f->sents++;
     f->sent_id = id;
 }

@@ -27,10 +27,8 @@ size_t instance_table_standbys(const struct instance_table *t, const struct dige
 }
 
 struct status instance_table_start_standby(struct instance_table *t, const struct start *s,
-                                           const struct cell_restore *files, struct errmsg *msg)
+                                           const struct cell_restore *, struct errmsg *)
 {
-    (void)files;
-    (void)msg;
     ++*waiting(t, &s->revision);
     return status_ok();
 }
@@ -52,9 +50,8 @@ struct snapshots {
     bool is_missing;
 };
 
-bool snapshots_share(struct snapshots *t, const struct digest *revision, struct cell_restore *files)
+bool snapshots_share(struct snapshots *t, const struct digest *, struct cell_restore *files)
 {
-    (void)revision;
     *files = (struct cell_restore){-1, -1};
     return !t->is_missing;
 }

@@ -10,9 +10,8 @@
 
 enum { PROCESSORS = 2 };
 
-static void as_many_cold_starts_as_processors(void **state)
+static void as_many_cold_starts_as_processors(void **)
 {
-    (void)state;
     struct start_line line;
     struct start_turn turns[PROCESSORS + 1] = {{.data = NULL}};
     start_line_init(&line, PROCESSORS);
@@ -26,9 +25,8 @@ static void as_many_cold_starts_as_processors(void **state)
     assert_null(start_line_next(&line));
 }
 
-static void four_times_as_many_restores(void **state)
+static void four_times_as_many_restores(void **)
 {
-    (void)state;
     struct start_line line;
     struct start_turn turns[4 * PROCESSORS + 1] = {{.data = NULL}};
     start_line_init(&line, PROCESSORS);
@@ -39,9 +37,8 @@ static void four_times_as_many_restores(void **state)
 }
 
 /* A restore that would fit does not pass a cold start, which would wait for ever. */
-static void the_others_wait_in_their_order(void **state)
+static void the_others_wait_in_their_order(void **)
 {
-    (void)state;
     struct start_line line;
     struct start_turn first = {.data = NULL}, cold = first, restore = first, gone = first;
     start_line_init(&line, 1);
@@ -59,9 +56,8 @@ static void the_others_wait_in_their_order(void **state)
     assert_int_equal(line.taken, START_COST_RESTORE);
 }
 
-static void a_first_start_waits_only_for_other_first_starts(void **state)
+static void a_first_start_waits_only_for_other_first_starts(void **)
 {
-    (void)state;
     struct start_line line;
     struct start_turn burst[3] = {{.data = NULL}};
     struct start_turn second = {.revision = {{2}}}, third = {.revision = {{3}}};
@@ -81,9 +77,8 @@ static void a_first_start_waits_only_for_other_first_starts(void **state)
     assert_ptr_equal(start_line_next(&line), &burst[2]);
 }
 
-static void a_machine_of_unknown_size_starts_one(void **state)
+static void a_machine_of_unknown_size_starts_one(void **)
 {
-    (void)state;
     struct start_line line;
     struct start_turn one = {.data = NULL};
     start_line_init(&line, 0);

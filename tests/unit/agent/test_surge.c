@@ -8,21 +8,19 @@
 
 #include "agent/core/surge.h"
 
-static void each_doubling_is_a_surge(void **state)
+static void each_doubling_is_a_surge(void **)
 {
     struct surge s = {};
-    (void)state;
     for (uint32_t running = 1; running <= 32; running++) {
         const bool is_power = running > 1 && (running & (running - 1)) == 0;
         assert_int_equal(surge_note(&s, running, 1), is_power);
     }
 }
 
-static void a_steady_load_is_no_surge_until_it_has_paused(void **state)
+static void a_steady_load_is_no_surge_until_it_has_paused(void **)
 {
     struct surge s = {};
     uint64_t now_us = 1;
-    (void)state;
     assert_true(surge_note(&s, 8, now_us));
     for (uint32_t k = 0; k < 100; k++) {
         assert_false(surge_note(&s, 1 + k % 15, now_us += SURGE_MEMORY_US / 10));

@@ -25,9 +25,8 @@ static void put(size_t file, const char *text)
     assert_int_equal(fclose(f), 0);
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     static const char *const names[] = {"passwd", "group", "subuid", "subgid"};
     memcpy(folder + strlen(folder) - 6, "XXXXXX", 6);
     assert_non_null(mkdtemp(folder));
@@ -41,9 +40,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     for (size_t i = 0; i < 4; i++) {
         (void)unlink(paths[i]);
     }
@@ -65,18 +63,16 @@ static void expect(uint32_t first, uint32_t count, const char *who)
     }
 }
 
-static void a_range_without_users_is_free(void **state)
+static void a_range_without_users_is_free(void **)
 {
-    (void)state;
     expect(2000000000, 65536, NULL);
     expect(3001, 1000, NULL);
     expect(165536, 1000, NULL);
     expect(99000, 1000, NULL);
 }
 
-static void a_user_a_group_or_a_subordinate_range_is_in_the_way(void **state)
+static void a_user_a_group_or_a_subordinate_range_is_in_the_way(void **)
 {
-    (void)state;
     expect(3000, 1, "overlap with ada of ");
     expect(2000, 1001, "passwd, who has 3000 to 3000; configure cells: {uids: ");
     expect(4999, 2, "overlap with wide of ");
@@ -85,18 +81,16 @@ static void a_user_a_group_or_a_subordinate_range_is_in_the_way(void **state)
     expect(300009, 1, "subgid, who has 300000 to 300009");
 }
 
-static void files_that_are_not_there_name_nobody(void **state)
+static void files_that_are_not_there_name_nobody(void **)
 {
-    (void)state;
     for (size_t i = 0; i < 4; i++) {
         assert_int_equal(unlink(paths[i]), 0);
     }
     expect(3000, 1000000, NULL);
 }
 
-static void a_writable_root_needs_free_ranges(void **state)
+static void a_writable_root_needs_free_ranges(void **)
 {
-    (void)state;
     static const struct {
         uint32_t first, count;
         const char *why;

@@ -31,16 +31,14 @@ static char folder[64];
 static bool may_mount;
 static struct errmsg msg;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     (void)snprintf(folder, sizeof folder, "/var/tmp/skep-vault-XXXXXX");
     return mkdtemp(folder) == NULL || chdir(folder) != 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     (void)umount2("disk", MNT_DETACH);
     return !status_is_ok(vault_discard(folder, NULL)) || chdir("/") != 0 ||
            !status_is_ok(package_remove(folder, NULL));
@@ -74,9 +72,8 @@ static void device(const char *name, const char *uuid, const char *const *slaves
 
 #define ON(...) ((const char *const[]){__VA_ARGS__, NULL})
 
-static void every_path_to_a_disk_must_pass_dm_crypt(void **state)
+static void every_path_to_a_disk_must_pass_dm_crypt(void **)
 {
-    (void)state;
     device("sda", NULL, NULL);
     device("luks", "CRYPT-LUKS2-0f3c-root\n", ON("sda"));
     device("plain", "CRYPT-PLAIN-scratch\n", ON("sda"));
@@ -104,9 +101,8 @@ static void small_disk(void)
     assert_int_equal(mount("tmpfs", "disk", "tmpfs", 0, "size=32m"), 0);
 }
 
-static void the_disk_gets_neither_content_nor_names(void **state)
+static void the_disk_gets_neither_content_nor_names(void **)
 {
-    (void)state;
     AUTO_CLOSE int fs = -1;
     struct stat st;
     char path[32];
@@ -125,9 +121,8 @@ static void the_disk_gets_neither_content_nor_names(void **state)
     mem_free(raw);
 }
 
-static void the_space_is_that_of_the_disk(void **state)
+static void the_space_is_that_of_the_disk(void **)
 {
-    (void)state;
     small_disk();
     assert_int_equal(ephemeral_fs_room("disk", 1, &msg).code, STATUS_LIMIT);
     assert_int_equal(mount(NULL, "disk", NULL, MS_REMOUNT, "size=128m"), 0);
@@ -135,9 +130,8 @@ static void the_space_is_that_of_the_disk(void **state)
     assert_int_equal(ephemeral_fs_room("disk", (64 << 20) + 1, &msg).code, STATUS_LIMIT);
 }
 
-static void the_mount_outlives_the_agent_until_it_is_discarded(void **state)
+static void the_mount_outlives_the_agent_until_it_is_discarded(void **)
 {
-    (void)state;
     struct vault v, inner;
     if (!may_mount || disk_encryption_of(folder) != NULL) {
         skip();
@@ -159,9 +153,8 @@ static void the_mount_outlives_the_agent_until_it_is_discarded(void **state)
     assert_string_equal(vault_directory(&v), folder);
 }
 
-static void a_failure_leaves_the_data_directory_and_a_reason(void **state)
+static void a_failure_leaves_the_data_directory_and_a_reason(void **)
 {
-    (void)state;
     struct vault v;
     vault_init(&v, "missing", false);
     vault_mount(&v);

@@ -31,9 +31,8 @@ static struct volume_fs disk = {.home = "node", .mount = "node/mnt", .bytes = 48
 static struct volume_fs cache = {
     .home = "node/mnt/cache", .mount = "node/mnt/cache/mnt", .bytes = 16 * MIB};
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     (void)snprintf(folder, sizeof folder, "/var/tmp/skep-volume-XXXXXX");
     if (mkdtemp(folder) == NULL) {
         return 1;
@@ -42,17 +41,15 @@ static int setup(void **state)
     return chdir(folder) != 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     return !status_is_ok(shared_disk_unmount(shared, NULL)) ||
            !status_is_ok(volume_fs_remove(&cache, NULL)) ||
            !status_is_ok(volume_fs_remove(&disk, NULL)) || chdir("/") != 0 || rmdir(folder) != 0;
 }
 
-static void growth_that_does_not_fit_gives_its_blocks_back(void **state)
+static void growth_that_does_not_fit_gives_its_blocks_back(void **)
 {
-    (void)state;
     struct errmsg msg;
     struct stat file;
     struct statvfs after;
@@ -69,9 +66,8 @@ static void growth_that_does_not_fit_gives_its_blocks_back(void **state)
     assert_true(after.f_bavail * after.f_frsize > 16 * MIB);
 }
 
-static void a_small_scratch_disk_has_an_inode_for_each_block(void **state)
+static void a_small_scratch_disk_has_an_inode_for_each_block(void **)
 {
-    (void)state;
     struct volume_fs scratch = disk;
     struct statvfs made;
     if (!may_mount) {
@@ -108,9 +104,8 @@ static uint64_t fill(const char *path)
     return (uint64_t)st.st_size / MIB;
 }
 
-static void a_sparse_cache_takes_what_it_holds_and_spares_the_disk(void **state)
+static void a_sparse_cache_takes_what_it_holds_and_spares_the_disk(void **)
 {
-    (void)state;
     struct volume_fs sparse = cache;
     if (!may_mount) {
         skip();
@@ -125,9 +120,8 @@ static void a_sparse_cache_takes_what_it_holds_and_spares_the_disk(void **state)
     assert_in_range(free_mib(disk.mount), 14, 17);
 }
 
-static void a_limit_reaches_neither_the_disk_below_nor_its_last_space(void **state)
+static void a_limit_reaches_neither_the_disk_below_nor_its_last_space(void **)
 {
-    (void)state;
     struct volume_fs sparse = cache;
     if (!may_mount) {
         skip();
@@ -167,9 +161,8 @@ static void shared_request(void)
                                 bytes_of("c-1\n", 4)));
 }
 
-static void shared_volumes_keep_their_files_and_their_bound(void **state)
+static void shared_volumes_keep_their_files_and_their_bound(void **)
 {
-    (void)state;
     if (!may_mount) {
         skip();
     }
@@ -196,9 +189,8 @@ static void shared_volumes_keep_their_files_and_their_bound(void **state)
     assert_in_range(free_mib(disk.mount), 4, 12);
 }
 
-static void a_directory_that_others_can_write_is_never_mounted(void **state)
+static void a_directory_that_others_can_write_is_never_mounted(void **)
 {
-    (void)state;
     if (!may_mount) {
         skip();
     }
@@ -209,9 +201,8 @@ static void a_directory_that_others_can_write_is_never_mounted(void **state)
     assert_int_equal(access("node/mnt/shared/" SHARED_MARKER, F_OK), 0);
 }
 
-static void files_that_precede_the_filesystem_stay_in_use(void **state)
+static void files_that_precede_the_filesystem_stay_in_use(void **)
 {
-    (void)state;
     if (!may_mount) {
         skip();
     }
@@ -222,9 +213,8 @@ static void files_that_precede_the_filesystem_stay_in_use(void **state)
     assert_int_equal(access("node/mnt/shared/" SHARED_MARKER, F_OK), 0);
 }
 
-static void volumes_beside_the_file_are_not_hidden(void **state)
+static void volumes_beside_the_file_are_not_hidden(void **)
 {
-    (void)state;
     const struct shared_disk_order order = {.cluster = "c-1"};
     uint64_t bound_bytes;
     if (!may_mount) {
@@ -241,9 +231,8 @@ static void volumes_beside_the_file_are_not_hidden(void **state)
     assert_int_equal(shared_keep("c-1", 20), 20);
 }
 
-static void a_shortage_names_what_is_used_up(void **state)
+static void a_shortage_names_what_is_used_up(void **)
 {
-    (void)state;
     const struct cell_directory roomy = {.total_bytes = 4000 * MIB,
                                          .bound_bytes = 1000 * MIB,
                                          .used_bytes = 940 * MIB,
@@ -279,9 +268,8 @@ static bool locked_tree_make(const char *path, unsigned levels)
     return fd >= 0 && close(fd) == 0;
 }
 
-static void a_rootless_agent_removes_deep_and_locked_trees(void **state)
+static void a_rootless_agent_removes_deep_and_locked_trees(void **)
 {
-    (void)state;
     const struct volume_fs plain = {.home = "plain", .mount = "plain/mnt"};
     const uid_t self = geteuid(), user = self == 0 ? VOLUME_OWNER : self;
     struct errmsg msg = {""};

@@ -20,9 +20,8 @@ static struct cell_spec filled(uint64_t memory_bytes, uint64_t tmp_bytes)
     return spec;
 }
 
-static void files_cannot_fill_the_memory_limit(void **state)
+static void files_cannot_fill_the_memory_limit(void **)
 {
-    (void)state;
     for (uint64_t memory = CELL_MEMORY_BYTES_MIN; memory < MIB * MIB; memory += memory / 3) {
         for (uint64_t tmp = MIB; tmp < 4 * memory; tmp *= 2) {
             const struct cell_spec s = filled(memory, tmp);
@@ -34,35 +33,31 @@ static void files_cannot_fill_the_memory_limit(void **state)
     }
 }
 
-static void a_size_that_fits_is_kept(void **state)
+static void a_size_that_fits_is_kept(void **)
 {
-    (void)state;
     assert_int_equal(filled(4096 * MIB, 2048 * MIB).tmp_inodes, 524288);
     assert_int_equal(filled(1024 * MIB, 800 * MIB).tmp_bytes, 800 * MIB);
     assert_int_equal(filled(1024 * MIB, 64 * MIB).shm_bytes, 512 * MIB);
 }
 
-static void a_manifest_can_still_refuse_programs_in_tmp(void **state)
+static void a_manifest_can_still_refuse_programs_in_tmp(void **)
 {
-    (void)state;
     struct cell_spec spec = filled(256 * MIB, 64 * MIB);
     assert_true(spec.tmp_exec);
     workstation_spec_fill(&spec, &(struct function_spec){.tmp_exec = false});
     assert_false(spec.tmp_exec);
 }
 
-static void only_exec_holds_of_new_revisions_are_workstations(void **state)
+static void only_exec_holds_of_new_revisions_are_workstations(void **)
 {
-    (void)state;
     struct function_spec stored = {}, fresh = {.sizes_omitted = SIZE_ROOT};
     assert_true(workstation_spec_applies(&(struct start){.hold = HOLD_EXEC, .spec = &fresh}));
     assert_false(workstation_spec_applies(&(struct start){.hold = HOLD_EXEC, .spec = &stored}));
     assert_false(workstation_spec_applies(&(struct start){.hold = HOLD_HANDLER, .spec = &fresh}));
 }
 
-static void the_smallest_command_is_killed_before_the_runner(void **state)
+static void the_smallest_command_is_killed_before_the_runner(void **)
 {
-    (void)state;
     for (uint64_t memory = 64 * MIB; memory <= 8192 * MIB; memory *= 2) {
         struct cell_spec spec = filled(memory, 64 * MIB);
         spec.node_memory_bytes = 8192 * MIB;
@@ -72,9 +67,8 @@ static void the_smallest_command_is_killed_before_the_runner(void **state)
     }
 }
 
-static void a_runner_above_its_request_is_killed_before_reserved_memory(void **state)
+static void a_runner_above_its_request_is_killed_before_reserved_memory(void **)
 {
-    (void)state;
     struct cell_spec spec = filled(4096 * MIB, 2048 * MIB);
     spec.memory_default = 1;
     assert_int_equal(cell_oom_score_of_commands(&spec), 1000);

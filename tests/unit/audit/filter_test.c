@@ -20,7 +20,7 @@ static bool selects(struct audit_filter f, const char *action, const char *objec
     return audit_filter_selects(&f, &line);
 }
 
-static void each_record_is_in_its_own_namespace_alone(void **state)
+static void each_record_is_in_its_own_namespace_alone(void **)
 {
     static const char *const namespaces[] = {"shop/", "default/", "sho/", "shop.eu/"};
     static const char *const records[][4] = {
@@ -36,7 +36,6 @@ static void each_record_is_in_its_own_namespace_alone(void **state)
         {"", "access.emergency", "", "reason=fire in=shop"},
         {"", "node.drain", "shop", ""},
         {"", "call", "*", ""}};
-    (void)state;
     for (size_t i = 0; i < sizeof records / sizeof records[0]; i++) {
         for (size_t k = 0; k < sizeof namespaces / sizeof namespaces[0]; k++) {
             const char *const *r = records[i];
@@ -48,16 +47,15 @@ static void each_record_is_in_its_own_namespace_alone(void **state)
     }
 }
 
-static void a_function_has_the_records_of_its_invocations(void **state)
+static void a_function_has_the_records_of_its_invocations(void **)
 {
-    (void)state;
     assert_true(selects((struct audit_filter){.object = "f"}, "dead.purge", "v-1", "in=default/f"));
     assert_true(selects((struct audit_filter){.object = "v-1"}, "dead.purge", "v-1", "in=shop/f"));
     assert_false(selects((struct audit_filter){.object = "f"}, "dead.purge", "v-1", "in=shop/f"));
     assert_true(selects((struct audit_filter){.object = "v-1"}, "outcome_query", "shop/f v-1", ""));
 }
 
-static void a_name_in_a_namespace_selects_each_record_of_the_object(void **state)
+static void a_name_in_a_namespace_selects_each_record_of_the_object(void **)
 {
     static const char *const records[][3] = {
         {"function.deploy", "shop/x", "revision=ab"},
@@ -85,7 +83,6 @@ static void a_name_in_a_namespace_selects_each_record_of_the_object(void **state
                                                   {.object = "bank/x"},
                                                   {.object = "default/x"},
                                                   {.object = "xx", .space = "shop"}};
-    (void)state;
     for (size_t i = 0; i < sizeof records / sizeof records[0]; i++) {
         for (size_t k = 0; k < sizeof filters / sizeof filters[0]; k++) {
             const char *const *r = records[i];
@@ -98,12 +95,11 @@ static void a_name_in_a_namespace_selects_each_record_of_the_object(void **state
     assert_false(selects(filters[0], "access.grant", "bob", "in=shop reason=a secret=x"));
 }
 
-static void a_function_has_its_own_bindings_whatever_its_name(void **state)
+static void a_function_has_its_own_bindings_whatever_its_name(void **)
 {
     static const char *const names[] = {
         "shop/x", "shop.x", "shop/app.x",
         "shop/a-name-that-is-too-long-to-follow-the-prefix-of-callers"};
-    (void)state;
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         const struct name user = access_caller_name(names[i]);
         char detail[AUDIT_TEXT_BYTES_MAX];
@@ -116,19 +112,17 @@ static void a_function_has_its_own_bindings_whatever_its_name(void **state)
     }
 }
 
-static void a_mount_of_all_volumes_is_found_among_the_mounts_of_each(void **state)
+static void a_mount_of_all_volumes_is_found_among_the_mounts_of_each(void **)
 {
     struct audit_filter f = {.object = "shop/x"};
-    (void)state;
     assert_false(selects(f, "volume.mount", "shop/*", "in=shop/f"));
     f.action = "volume";
     assert_true(selects(f, "volume.mount", "shop/*", "in=shop/f"));
     assert_false(selects(f, "volume.mount", "*", "in=default/f"));
 }
 
-static void an_action_selects_itself_or_its_group(void **state)
+static void an_action_selects_itself_or_its_group(void **)
 {
-    (void)state;
     assert_true(
         selects((struct audit_filter){.user = "bob", .action = "dead"}, "dead.purge", "", ""));
     assert_true(selects((struct audit_filter){.action = "dead.purge"}, "dead.purge", "", ""));

@@ -41,9 +41,8 @@ static void gaps_are(struct audit_shelf *s, uint64_t first, uint64_t last, const
     assert_string_equal(text, wanted);
 }
 
-static void gaps_are_found_newest_first(void **state)
+static void gaps_are_found_newest_first(void **)
 {
-    (void)state;
     struct audit_shelf s = {.count = 0};
     gaps_are(&s, 1, 0, "");
     gaps_are(&s, 1, 40, "1-40 ");
@@ -60,9 +59,8 @@ static void gaps_are_found_newest_first(void **state)
     audit_shelf_close(&s);
 }
 
-static void files_of_another_history_do_not_count(void **state)
+static void files_of_another_history_do_not_count(void **)
 {
-    (void)state;
     struct audit_shelf s = {.count = 0};
     put(&s, 1, 10, 0);
     put(&s, 11, 20, 1000);
@@ -74,9 +72,8 @@ static void files_of_another_history_do_not_count(void **state)
     audit_shelf_close(&s);
 }
 
-static void gaps_beyond_the_limit_are_counted(void **state)
+static void gaps_beyond_the_limit_are_counted(void **)
 {
-    (void)state;
     struct audit_shelf s = {.count = 0};
     const uint64_t last = UINT64_C(2) * (AUDIT_GAPS_MAX + 1);
     for (uint64_t n = 2; n <= last; n += 2) {
@@ -88,9 +85,8 @@ static void gaps_beyond_the_limit_are_counted(void **state)
     audit_shelf_close(&s);
 }
 
-static void growth_counts_the_records_of_recent_files(void **state)
+static void growth_counts_the_records_of_recent_files(void **)
 {
-    (void)state;
     struct audit_shelf s = {.count = 0};
     assert_int_equal(audit_shelf_bytes_since(&s, 0), 0);
     put(&s, 1, 10, 0);
@@ -101,9 +97,8 @@ static void growth_counts_the_records_of_recent_files(void **state)
     audit_shelf_close(&s);
 }
 
-static void a_trim_takes_whole_old_files_and_a_day_at_most(void **state)
+static void a_trim_takes_whole_old_files_and_a_day_at_most(void **)
 {
-    (void)state;
     struct audit_shelf s = {.count = 0};
     for (uint64_t n = 1; n < 100; n += 10) {
         put(&s, n, n + 9, 0);

@@ -18,9 +18,8 @@ enum { RECORDS = 5 };
 static struct buffer lines[RECORDS + 1];
 static struct audit_head heads[RECORDS + 1];
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     for (uint64_t n = 1; n <= RECORDS; n++) {
         const struct audit_line l = {.number = n,
                                      .before = heads[n - 1].head,
@@ -36,9 +35,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     for (size_t n = 0; n <= RECORDS; n++) {
         buffer_close(&lines[n]);
     }
@@ -80,9 +78,8 @@ static void finds(const char *order, const struct audit_head *own, struct audit_
     buffer_close(&all);
 }
 
-static void a_record_has_these_bytes(void **state)
+static void a_record_has_these_bytes(void **)
 {
-    (void)state;
     static const char golden[] =
         "{\"number\":1,\"before\":"
         "\"0000000000000000000000000000000000000000000000000000000000000000"
@@ -95,9 +92,8 @@ static void a_record_has_these_bytes(void **state)
     assert_string_equal(head, "d0aba886a24bef8a20ed6974c616f9c0495be35d85d940c16756e48793ca0326");
 }
 
-static void no_text_leaves_its_field_or_its_line(void **state)
+static void no_text_leaves_its_field_or_its_line(void **)
 {
-    (void)state;
     char quotes[2 * AUDIT_TEXT_BYTES_MAX] = "";
     memset(quotes, '"', sizeof quotes - 1);
     struct audit_line l = {.number = 1, .object = "a\",\"b\\\n\x1b\xc3\xa4"};
@@ -116,9 +112,8 @@ static void no_text_leaves_its_field_or_its_line(void **state)
     buffer_close(&out);
 }
 
-static void records_that_are_missing_doubled_or_moved_are_named(void **state)
+static void records_that_are_missing_doubled_or_moved_are_named(void **)
 {
-    (void)state;
     const struct audit_head *own = &heads[RECORDS];
     finds("12345", own, NULL, "");
     finds("1245", own, NULL,
@@ -134,9 +129,8 @@ static void records_that_are_missing_doubled_or_moved_are_named(void **state)
     finds("12345", &heads[4], NULL, "line 5: record 5 comes after the signed end");
 }
 
-static void every_changed_byte_and_every_cut_is_found(void **state)
+static void every_changed_byte_and_every_cut_is_found(void **)
 {
-    (void)state;
     struct buffer all = export_of("12345");
     for (size_t at = 0; at < all.size; at++) {
         all.data[at] ^= 1;
@@ -149,9 +143,8 @@ static void every_changed_byte_and_every_cut_is_found(void **state)
     buffer_close(&all);
 }
 
-static void a_trimmed_log_begins_where_its_head_says(void **state)
+static void a_trimmed_log_begins_where_its_head_says(void **)
 {
-    (void)state;
     struct audit_head own = heads[RECORDS];
     own.first = 3;
     finds("345", &own, &heads[1], "");
@@ -159,9 +152,8 @@ static void a_trimmed_log_begins_where_its_head_says(void **state)
           "line 1: the first record is 4: record 3 is missing, or records are out of order");
 }
 
-static void a_head_from_elsewhere_finds_another_history_and_an_old_export(void **state)
+static void a_head_from_elsewhere_finds_another_history_and_an_old_export(void **)
 {
-    (void)state;
     struct audit_head other = heads[2];
     finds("12345", &heads[5], &other, "");
     other.head.v[0] ^= 1;
@@ -198,9 +190,8 @@ static enum status_code signed_by(const char *uri, const struct test_ca *signs,
     return s.code;
 }
 
-static void only_a_scheduler_of_the_cluster_signs_a_head(void **state)
+static void only_a_scheduler_of_the_cluster_signs_a_head(void **)
 {
-    (void)state;
     static const char s1[] = "skep://prod/scheduler/s1";
     struct test_ca ca, other;
     test_ca_open(&ca, "prod");
@@ -215,9 +206,8 @@ static void only_a_scheduler_of_the_cluster_signs_a_head(void **state)
     test_ca_close(&other);
 }
 
-static void only_the_head_of_an_export_that_is_late_enough_ends_one(void **state)
+static void only_the_head_of_an_export_that_is_late_enough_ends_one(void **)
 {
-    (void)state;
     struct audit_head h = {.time_ms = 5000};
     struct errmsg msg = {.text = ""};
     assert_int_equal(audit_verify_end(&h, 0, &msg).code, STATUS_CORRUPT);
@@ -228,9 +218,8 @@ static void only_the_head_of_an_export_that_is_late_enough_ends_one(void **state
     assert_int_equal(audit_verify_end(&h, 5001, NULL).code, STATUS_CORRUPT);
 }
 
-static void the_kind_of_a_head_is_signed(void **state)
+static void the_kind_of_a_head_is_signed(void **)
 {
-    (void)state;
     struct test_ca ca;
     struct test_certificate c;
     test_ca_open(&ca, "prod");

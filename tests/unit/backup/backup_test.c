@@ -217,9 +217,8 @@ static struct status open_writer(struct backup_writer **w, int *fd)
     return backup_writer_open(w, backup_sink_fd(fd), &h, NULL, NULL);
 }
 
-static void the_state_comes_first(void **state)
+static void the_state_comes_first(void **)
 {
-    (void)state;
     struct backup_writer *w = NULL;
     int fd = open("/dev/null", O_WRONLY | O_CLOEXEC);
     const struct digest d = {};
@@ -231,9 +230,8 @@ static void the_state_comes_first(void **state)
     (void)close(fd);
 }
 
-static void data_over_the_limit_is_refused(void **state)
+static void data_over_the_limit_is_refused(void **)
 {
-    (void)state;
     struct backup_writer *w = NULL;
     struct buffer large = {};
     int fd = open("/dev/null", O_WRONLY | O_CLOEXEC);
@@ -285,9 +283,8 @@ static void out_of_memory_is_a_failure_at_every_allocation(void **state)
 }
 
 /* Bytes of a released format, with the CA that they are signed under: they stay readable. */
-static void golden_bytes_are_read(void **state)
+static void golden_bytes_are_read(void **)
 {
-    (void)state;
     struct buffer file = {}, ca = {};
     struct kit_read r;
     const struct {

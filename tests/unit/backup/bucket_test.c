@@ -52,9 +52,8 @@ static void refused(const char *file, const char *says)
     assert_non_null(strstr(msg.text, says));
 }
 
-static void files_are_read_as_people_save_them(void **state)
+static void files_are_read_as_people_save_them(void **)
 {
-    (void)state;
     accepted(text("\ufeff[default]\r\n; note\r\n" KEYS));
     accepted(text("aws_access_key_id:\u00a0ID ; note\raws_secret_access_key=\u201ca/b#=\u201d"));
     accepted(text("export AWS_ACCESS_KEY_ID=\"ID\"\n$Env:AWS_SECRET_ACCESS_KEY='a/b#=' # note"));
@@ -68,9 +67,8 @@ static void files_are_read_as_people_save_them(void **state)
     refused("aws_secret_access_key = a\naws_access_key_id = \"ID\n", "f: line 2");
 }
 
-static void a_profile_is_never_guessed(void **state)
+static void a_profile_is_never_guessed(void **)
 {
-    (void)state;
     accepted(text("[admin]\n" OTHER "[ default ]\n" KEYS));
     accepted(text("[only]\n" KEYS));
     refused("[a]\n" OTHER "[b]\n" KEYS, "no [default]");
@@ -82,9 +80,8 @@ static void a_profile_is_never_guessed(void **state)
     assert_int_equal(unsetenv("AWS_PROFILE"), 0);
 }
 
-static void stored_keys_are_literal(void **state)
+static void stored_keys_are_literal(void **)
 {
-    (void)state;
     struct s3_credentials c = {.access_key = "ID", .secret_key = "'a' #b"};
     char *stored = s3_credentials_format(&c);
     assert_int_equal(s3_credentials_load(stored, &c, NULL).code, STATUS_OK);
@@ -107,9 +104,8 @@ static void a_role_needs_keys_that_fit_a_header(void **state)
     assert_string_equal(c.session_token, "t");
 }
 
-static void only_rules_that_cover_every_backup_count(void **state)
+static void only_rules_that_cover_every_backup_count(void **)
 {
-    (void)state;
     static const struct {
         const char *rules;
         uint32_t days;
@@ -126,9 +122,8 @@ static void only_rules_that_cover_every_backup_count(void **state)
     }
 }
 
-static void versions_count_unless_a_rule_removes_them_in_time(void **state)
+static void versions_count_unless_a_rule_removes_them_in_time(void **)
 {
-    (void)state;
     static const struct name cluster = {"prod"};
     static const struct {
         const char *first, *second;

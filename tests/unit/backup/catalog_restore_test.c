@@ -181,9 +181,8 @@ static struct state used_cluster(void)
     /* clang-format on */
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     backup = lost_cluster();
     own = new_cluster();
     certificates[0] = (struct pair){.key = "user/admin", .value = SERIAL(NEW_FAMILY)};
@@ -191,9 +190,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     catalog_close(&cluster);
     arena_close(&arena);
     return 0;
@@ -277,9 +275,8 @@ static bool field_equal(const struct field *f, const struct state *a, const stru
     return equal;
 }
 
-static void every_kind_of_state_comes_back_or_is_an_exception(void **state)
+static void every_kind_of_state_comes_back_or_is_an_exception(void **)
 {
-    (void)state;
     enum { EXCEPTIONS = sizeof exceptions / sizeof exceptions[0] };
     struct state after;
     /* Newer than the version of lost_cluster, whose replay has a fixed result. */
@@ -357,9 +354,8 @@ static uint64_t replayed(void)
 }
 
 /* The numbers come from the code of version 10. */
-static void an_older_log_replays_to_the_same_state(void **state)
+static void an_older_log_replays_to_the_same_state(void **)
 {
-    (void)state;
     assert_int_equal(replayed(), UINT64_C(0xf5d350fb677f749));
     own = used_cluster();
     assert_int_equal(replayed(), UINT64_C(0x80d96035b22df4e1));
@@ -375,9 +371,8 @@ static uint32_t rights_in(const char *user, const char *where)
                                 NOW_MS);
 }
 
-static void another_ca_trusts_no_credential_of_the_backup(void **state)
+static void another_ca_trusts_no_credential_of_the_backup(void **)
 {
-    (void)state;
     OK(restore_as(RESTORE_OTHER_CA));
     assert_true(cluster.revoked == NULL && cluster.tokens == NULL &&
                 cluster.pool_certificates == NULL);
@@ -387,9 +382,8 @@ static void another_ca_trusts_no_credential_of_the_backup(void **state)
     assert_int_equal(cluster.backup->origin, BACKUP_BY_RESTORE);
 }
 
-static void earlier_rights_do_not_reach_a_restored_private_namespace(void **state)
+static void earlier_rights_do_not_reach_a_restored_private_namespace(void **)
 {
-    (void)state;
     own = used_cluster();
     for (enum restore_kind kind = RESTORE_OTHER_CA; kind < RESTORE_KINDS; kind++) {
         OK(restore_as(kind));
@@ -402,9 +396,8 @@ static void earlier_rights_do_not_reach_a_restored_private_namespace(void **stat
     assert_false(access_user_find(&cluster.access, "bob")->emergency);
 }
 
-static void a_revoked_linked_or_suspended_actor_keeps_one_certificate(void **state)
+static void a_revoked_linked_or_suspended_actor_keeps_one_certificate(void **)
 {
-    (void)state;
     static const char *const actors[] = {"user/eve", "user/olga", "user/sam"};
     for (size_t i = 0; i < sizeof actors / sizeof actors[0]; i++) {
         const char *name = actors[i] + strlen("user/");
@@ -420,9 +413,8 @@ static void a_revoked_linked_or_suspended_actor_keeps_one_certificate(void **sta
     assert_null(access_token_find(&cluster.access, "token.ci"));
 }
 
-static void the_revocations_of_each_side_end_the_tokens_of_the_other(void **state)
+static void the_revocations_of_each_side_end_the_tokens_of_the_other(void **)
 {
-    (void)state;
     struct state_revoked sam = {.what = "user/sam", .reason = ""};
     struct state_token stolen = backup.tokens[0];
     stolen.id = "t2";
@@ -451,9 +443,8 @@ static bool is_revoked(const char *family)
     return false;
 }
 
-static void members_that_a_revoked_certificate_admitted_are_revoked(void **state)
+static void members_that_a_revoked_certificate_admitted_are_revoked(void **)
 {
-    (void)state;
     /* clang-format off */
     const struct state joins = decoded(&(struct state){.cluster_version = VERSION_LATEST,
         ROWS(tokens, state_token,
@@ -483,9 +474,8 @@ static void members_that_a_revoked_certificate_admitted_are_revoked(void **state
     assert_false(is_revoked("4111111111111111"));
 }
 
-static void a_pool_token_of_a_revoked_user_costs_the_pool_its_machines(void **state)
+static void a_pool_token_of_a_revoked_user_costs_the_pool_its_machines(void **)
 {
-    (void)state;
     struct state_token token = backup.tokens[0];
     token.by = "eve";
     token.pool = "spot";
@@ -504,9 +494,8 @@ static void a_pool_token_of_a_revoked_user_costs_the_pool_its_machines(void **st
     assert_non_null(pool_certificate_find(&cluster, "spot-1"));
 }
 
-static void a_user_who_joined_under_a_name_of_the_backup_is_suspended(void **state)
+static void a_user_who_joined_under_a_name_of_the_backup_is_suspended(void **)
 {
-    (void)state;
     own = used_cluster();
     own.users[1].name = own.bindings[1].user = "olga";
     own.users[0].since_ms = own.users[1].since_ms = NOW_MS;
@@ -516,9 +505,8 @@ static void a_user_who_joined_under_a_name_of_the_backup_is_suspended(void **sta
     assert_int_equal(rights_in("admin", "cluster"), RIGHTS_ALL);
 }
 
-static void only_a_root_with_a_valid_certificate_restores_access(void **state)
+static void only_a_root_with_a_valid_certificate_restores_access(void **)
 {
-    (void)state;
     certificates[0].value = OLD_FAMILY "ffffffffffffffff";
     assert_int_equal(restore_as(RESTORE_SAME_CA).code, STATUS_CONFLICT);
     own.bindings[0].role = "operator";
@@ -526,9 +514,8 @@ static void only_a_root_with_a_valid_certificate_restores_access(void **state)
     assert_int_equal(restore_as(RESTORE_KINDS).code, STATUS_INVALID);
 }
 
-static void new_hosts_keep_names_that_the_backup_has_revoked(void **state)
+static void new_hosts_keep_names_that_the_backup_has_revoked(void **)
 {
-    (void)state;
     struct state_token used = backup.tokens[0];
     used.used_by = "n2";
     used.used_family = NEW_FAMILY;
@@ -543,9 +530,8 @@ static void new_hosts_keep_names_that_the_backup_has_revoked(void **state)
     assert_non_null(strstr(said.text, "scheduler s2"));
 }
 
-static void a_backup_from_before_access_control_brings_its_revocations(void **state)
+static void a_backup_from_before_access_control_brings_its_revocations(void **)
 {
-    (void)state;
     backup = decoded(&(struct state){ROWS(revoked, state_revoked, {.what = "user/eve"})});
     OK(restore_as(RESTORE_SAME_CA));
     assert_non_null(catalog_revoked_find(&cluster, "user", "eve"));
@@ -553,9 +539,8 @@ static void a_backup_from_before_access_control_brings_its_revocations(void **st
     assert_int_equal(rights_in("admin", "cluster"), RIGHTS_ALL);
 }
 
-static void a_lower_access_mode_comes_back_with_an_alert(void **state)
+static void a_lower_access_mode_comes_back_with_an_alert(void **)
 {
-    (void)state;
     backup.access_mode = ACCESS_REPORT;
     backup.access_lowered_ms = 0;
     OK(restore_as(RESTORE_SAME_CA));
@@ -565,9 +550,8 @@ static void a_lower_access_mode_comes_back_with_an_alert(void **state)
 
 /* ---- Backups and nodes ---- */
 
-static void the_schedule_takes_the_new_credentials_and_spares_existing_backups(void **state)
+static void the_schedule_takes_the_new_credentials_and_spares_existing_backups(void **)
 {
-    (void)state;
     own = used_cluster();
     backup.settings[2].value = "2020-01-01T00:00:00Z";
     OK(restore_as(RESTORE_SAME_CA));
@@ -578,18 +562,16 @@ static void the_schedule_takes_the_new_credentials_and_spares_existing_backups(v
                         "2030-03-17T17:46:32Z");
 }
 
-static void a_node_that_only_an_exercise_had_drained_is_left_out(void **state)
+static void a_node_that_only_an_exercise_had_drained_is_left_out(void **)
 {
-    (void)state;
     backup.nodes[0] = (struct state_node){
         .name = "n1", .mode = NODE_MODE_DRAINING, .reason = "", .until_ms = NOW_MS};
     OK(restore_as(RESTORE_SAME_CA));
     assert_null(cluster.nodes);
 }
 
-static void a_namespace_of_both_sides_gets_the_times_of_the_backup(void **state)
+static void a_namespace_of_both_sides_gets_the_times_of_the_backup(void **)
 {
-    (void)state;
     for (uint32_t version = 19; version <= 20; version++) {
         own = used_cluster();
         own.cluster_version = version;
@@ -603,7 +585,7 @@ static void a_namespace_of_both_sides_gets_the_times_of_the_backup(void **state)
     }
 }
 
-static void a_held_or_foreign_copy_pauses_the_webhooks(void **state)
+static void a_held_or_foreign_copy_pauses_the_webhooks(void **)
 {
     static const struct {
         enum restore_kind kind;
@@ -617,7 +599,6 @@ static void a_held_or_foreign_copy_pauses_the_webhooks(void **state)
                                            {"heartbeat", "https://old/h", "", "", 9, 1, 0}};
     static struct state_webhook current = {"heartbeat", "https://new/h", "", "", 3, 1, 0};
     static struct pair hold = {.key = HOLD_SETTING, .value = "a copy"};
-    (void)state;
     backup.webhooks = saved;
     backup.webhooks_count = 2;
     backup.settings = &hold;

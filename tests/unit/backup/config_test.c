@@ -11,9 +11,8 @@
 #include <stdio.h>
 #include <string.h>
 
-static void where_backups_go_is_checked(void **state)
+static void where_backups_go_is_checked(void **)
 {
-    (void)state;
     static const char *const good[] = {"file:/var/backups", "s3://bucket", "s3://bucket/",
                                        "s3://my.bucket-1/a/b_c"};
     static const char *const bad[] = {"/var/backups",    "file:backups",     "s3://",
@@ -27,9 +26,8 @@ static void where_backups_go_is_checked(void **state)
     }
 }
 
-static void endpoints_are_checked(void **state)
+static void endpoints_are_checked(void **)
 {
-    (void)state;
     static const char *const good[] = {"https://s3.example.org", "http://127.0.0.1:9000",
                                        "https://[::1]:9000/"};
     static const char *const bad[] = {"s3.example.org", "https://", "https:///x",
@@ -42,9 +40,8 @@ static void endpoints_are_checked(void **state)
     }
 }
 
-static void a_backup_section_is_read(void **state)
+static void a_backup_section_is_read(void **)
 {
-    (void)state;
     static const char head[] =
         "cluster: c\nid: s1\nlisten: 127.0.0.1:7400\ndata: /d\nca: /a\n"
         "cert: /b\nkey: /k\npeers: [{id: s1, address: \"127.0.0.1:7400\"}]\n";
@@ -83,9 +80,8 @@ static void a_backup_section_is_read(void **state)
     }
 }
 
-static void a_schedule_is_checked_as_a_whole(void **state)
+static void a_schedule_is_checked_as_a_whole(void **)
 {
-    (void)state;
     char folder[] = "file:/b", bucket[] = "s3://bucket", region[] = "auto", text[] = "text";
     const struct {
         struct config_backup b;

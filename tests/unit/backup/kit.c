@@ -49,19 +49,17 @@ void kit_state(size_t bytes, struct buffer *out)
     }
 }
 
-static struct status seal(void *data, struct bytes about, struct bytes plain, struct buffer *out)
+static struct status seal(void *, struct bytes about, struct bytes plain, struct buffer *out)
 {
-    (void)data;
     for (size_t i = 0; i < plain.size; i++) {
         TRY(buffer_put_u8(out, plain.data[i] ^ 0x5A));
     }
     return buffer_append(out, about.data, about.size);
 }
 
-static struct status open_sealed(void *data, struct bytes about, struct bytes sealed,
+static struct status open_sealed(void *, struct bytes about, struct bytes sealed,
                                  struct buffer *out, struct errmsg *msg)
 {
-    (void)data;
     if (sealed.size < about.size ||
         memcmp(sealed.data + sealed.size - about.size, about.data, about.size) != 0) {
         return status_fail(msg, STATUS_CORRUPT, "sealed as another block");
@@ -119,11 +117,9 @@ void kit_backup(const struct test_certificate *signer, size_t state_bytes,
 }
 
 /* Hands out odd sizes. */
-static struct status memory_read(void *data, void *into, size_t size, size_t *got,
-                                 struct errmsg *msg)
+static struct status memory_read(void *data, void *into, size_t size, size_t *got, struct errmsg *)
 {
     struct bytes *from = data;
-    (void)msg;
     size_t n = from->size < size ? from->size : size;
     n = n > 1000 ? 1000 : n;
     if (n > 0) {

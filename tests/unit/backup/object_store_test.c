@@ -69,18 +69,16 @@ int on_unlinkat(int dir, const char *name, int flags)
                : real_unlinkat(dir, name, flags);
 }
 
-int on_fsync(int fd)
+int on_fsync(int)
 {
-    (void)fd;
     pause_sometimes();
     return 0;
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
     static const atomic_bool never;
     char to[96];
-    (void)state;
     w = (struct world){.directory = "/tmp/skep-objects.XXXXXX", .now_ms = UINT64_C(1700000000000)};
     CHECK(mkdtemp(w.directory) != NULL);
     (void)snprintf(to, sizeof to, "file:%s", w.directory);
@@ -88,17 +86,13 @@ static int setup(void **state)
     return 0;
 }
 
-static int entry_remove(const char *path, const struct stat *st, int kind, struct FTW *walk)
+static int entry_remove(const char *path, const struct stat *, int, struct FTW *)
 {
-    (void)st;
-    (void)kind;
-    (void)walk;
     return remove(path);
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     target_close(w.target);
     return nftw(w.directory, entry_remove, 4, FTW_DEPTH | FTW_PHYS);
 }
@@ -181,10 +175,8 @@ static bool kept_are_whole(void)
     return whole;
 }
 
-static struct status file_count(void *count, const char *name, uint64_t bytes)
+static struct status file_count(void *count, const char *, uint64_t)
 {
-    (void)name;
-    (void)bytes;
     ++*(unsigned *)count;
     return status_ok();
 }
@@ -198,9 +190,8 @@ static void expect(unsigned uploads, unsigned objects)
     assert_true(kept_are_whole());
 }
 
-static void an_object_is_stored_once_and_goes_with_its_last_backup(void **state)
+static void an_object_is_stored_once_and_goes_with_its_last_backup(void **)
 {
-    (void)state;
     store(1, A | B, 2);
     store(1, A, 2);
     expect(2, 2);
@@ -208,9 +199,8 @@ static void an_object_is_stored_once_and_goes_with_its_last_backup(void **state)
     expect(2, 1);
 }
 
-static void an_object_is_renewed_at_its_age_limit(void **state)
+static void an_object_is_renewed_at_its_age_limit(void **)
 {
-    (void)state;
     store(1, A, 1);
     w.now_ms += OBJECT_REUSE_MS - 2000;
     store(1, A, 1);
@@ -219,12 +209,11 @@ static void an_object_is_renewed_at_its_age_limit(void **state)
     expect(2, 1);
 }
 
-static void an_old_object_stands_in_for_lost_chunks(void **state)
+static void an_old_object_stands_in_for_lost_chunks(void **)
 {
     const uint8_t id[BACKUP_OBJECT_ID_BYTES] = {};
     struct attempt a;
     bool reused;
-    (void)state;
     store(1, A, 1);
     w.now_ms += OBJECT_REUSE_MS;
     begin(&a, 1, 1, 0);
@@ -235,14 +224,13 @@ static void an_old_object_stands_in_for_lost_chunks(void **state)
     expect(1, 1);
 }
 
-static void an_object_that_a_reader_found_damaged_is_replaced(void **state)
+static void an_object_that_a_reader_found_damaged_is_replaced(void **)
 {
     char path[TARGET_PATH_BYTES] = "prod.objects/";
     struct target_list list;
     struct backup_objects table = {.count = 0};
     bool latest_damaged;
     unsigned files = 0;
-    (void)state;
     store(1, A | B, 1);
     OK(target_list(w.target, &list, NULL));
     OK(object_store_table(w.target, list.items[0].name, &table, NULL));
@@ -268,13 +256,12 @@ static size_t keep_of(const struct target_list *list)
     return keep;
 }
 
-static void an_intact_backup_is_spared_and_a_wrong_mark_is_removed(void **state)
+static void an_intact_backup_is_spared_and_a_wrong_mark_is_removed(void **)
 {
     char path[TARGET_PATH_BYTES] = "prod.objects/";
     struct target_list list;
     struct backup_objects table = {.count = 0};
     bool latest_damaged;
-    (void)state;
     for (unsigned i = 0; i < 4; i++) {
         store(1, i < 2 ? A : A | B, 4);
     }
@@ -296,20 +283,18 @@ static void an_intact_backup_is_spared_and_a_wrong_mark_is_removed(void **state)
     target_list_close(&list);
 }
 
-static void a_new_leader_continues_the_upload_and_the_former_leader_fails(void **state)
+static void a_new_leader_continues_the_upload_and_the_former_leader_fails(void **)
 {
     struct attempt former;
-    (void)state;
     begin(&former, 1, 1, A | B);
     store(2, A, 2);
     assert_int_equal(finish(&former, 2), STATUS_CONFLICT);
     expect(2, 1);
 }
 
-static void a_sweep_spares_the_runs_of_newer_leaders_and_other_clusters(void **state)
+static void a_sweep_spares_the_runs_of_newer_leaders_and_other_clusters(void **)
 {
     struct attempt newer, foreign;
-    (void)state;
     begin(&newer, 1, 3, A);
     begin(&foreign, 2, 1, B);
     store(2, C, 3);
@@ -318,10 +303,9 @@ static void a_sweep_spares_the_runs_of_newer_leaders_and_other_clusters(void **s
     expect(3, 3);
 }
 
-static void the_run_of_a_lost_cluster_expires(void **state)
+static void the_run_of_a_lost_cluster_expires(void **)
 {
     struct attempt lost;
-    (void)state;
     begin(&lost, 2, 1, B);
     object_run_close(lost.run);
     w.now_ms += OBJECT_RUN_MS - 2000;
@@ -331,10 +315,9 @@ static void the_run_of_a_lost_cluster_expires(void **state)
     expect(2, 1);
 }
 
-static void locked_files_stop_neither_backups_nor_other_removals(void **state)
+static void locked_files_stop_neither_backups_nor_other_removals(void **)
 {
     struct attempt a;
-    (void)state;
     store(1, A | B, 1);
     w.locked = "00";
     begin(&a, 1, 1, C);
@@ -346,10 +329,9 @@ static void locked_files_stop_neither_backups_nor_other_removals(void **state)
 }
 
 /* The removal that fails here could also be one that is still on its way. */
-static void an_object_that_a_sweep_has_chosen_is_not_used_again(void **state)
+static void an_object_that_a_sweep_has_chosen_is_not_used_again(void **)
 {
     struct attempt a;
-    (void)state;
     store(1, A, 1);
     w.locked = "00";
     begin(&a, 1, 1, B);
@@ -359,10 +341,9 @@ static void an_object_that_a_sweep_has_chosen_is_not_used_again(void **state)
     expect(3, 1);
 }
 
-static void a_backup_of_a_later_format_stops_the_sweep(void **state)
+static void a_backup_of_a_later_format_stops_the_sweep(void **)
 {
     struct attempt a;
-    (void)state;
     store(1, A, 1);
     OK(target_put(w.target, "prod-20240101T000000Z-0.skepbackup", bytes_of("SKEPBKUP\3\0\0\0", 12),
                   NULL));
@@ -371,11 +352,10 @@ static void a_backup_of_a_later_format_stops_the_sweep(void **state)
     expect(2, 2);
 }
 
-static void a_table_of_many_objects_is_read_whole(void **state)
+static void a_table_of_many_objects_is_read_whole(void **)
 {
     enum { COUNT = 1000 };
     struct attempt a;
-    (void)state;
     begin(&a, 1, 1, 0);
     for (unsigned i = 0; i < COUNT; i++) {
         const uint8_t id[BACKUP_OBJECT_ID_BYTES] = {(uint8_t)(i >> 8), (uint8_t)i};

@@ -20,24 +20,17 @@ enum { JOBS = 5, PIECE = 40 };
 
 static const struct core_time now = {.mono_us = 1000000, .unix_ms = 1900000000000};
 
-static void on_send(void *data, uint64_t peer, const struct message *m)
+static void on_send(void *, uint64_t, const struct message *)
 {
-    (void)data;
-    (void)peer;
-    (void)m;
 }
 
-static struct status on_propose(void *data, uint64_t ticket, const struct command *c)
+static struct status on_propose(void *, uint64_t, const struct command *)
 {
-    (void)data;
-    (void)ticket;
-    (void)c;
     return status_of(STATUS_UNSUPPORTED);
 }
 
-static uint64_t on_random(void *data)
+static uint64_t on_random(void *)
 {
-    (void)data;
     return 7;
 }
 
@@ -175,9 +168,8 @@ static unsigned jobs_of(const struct replica_core *r)
     return HASH_COUNT(core_catalog(r->core)->jobs.jobs);
 }
 
-static void all_pieces_bring_the_state_back(void **state)
+static void all_pieces_bring_the_state_back(void **)
 {
-    (void)state;
     struct buffer s = {};
     saved(&s);
     struct replica_core r = begin();
@@ -200,9 +192,8 @@ static void all_pieces_bring_the_state_back(void **state)
     buffer_close(&s);
 }
 
-static void a_state_without_invocations_holds_no_payload(void **state)
+static void a_state_without_invocations_holds_no_payload(void **)
 {
-    (void)state;
     struct buffer s = {};
     struct replica_core first = begin(), r = begin();
     deploy(&first, "f");
@@ -221,9 +212,8 @@ static void a_state_without_invocations_holds_no_payload(void **state)
     buffer_close(&s);
 }
 
-static void restored_invocations_stand_before_new_ones(void **state)
+static void restored_invocations_stand_before_new_ones(void **)
 {
-    (void)state;
     struct buffer s = {};
     saved(&s);
     struct replica_core r = begin();
@@ -274,9 +264,8 @@ static enum status_code spawn_keyed(struct replica_core *r, uint64_t n, const ch
     return apply(r, (struct command){.type = COMMAND_SPAWN, .command_spawn = s}, NULL).code;
 }
 
-static void a_key_knows_its_input_after_a_restore(void **state)
+static void a_key_knows_its_input_after_a_restore(void **)
 {
-    (void)state;
     struct buffer s = {};
     struct replica_core before = begin(), r = begin();
     version_3(&before);
@@ -296,9 +285,8 @@ static void a_key_knows_its_input_after_a_restore(void **state)
     buffer_close(&s);
 }
 
-static void a_key_of_before_the_secret_knows_its_input(void **state)
+static void a_key_of_before_the_secret_knows_its_input(void **)
 {
-    (void)state;
     struct replica_core r = begin();
     deploy(&r, "f");
     assert_int_equal(spawn_keyed(&r, 1, "input", false, 0), STATUS_OK);
@@ -309,9 +297,8 @@ static void a_key_of_before_the_secret_knows_its_input(void **state)
     core_free(r.core);
 }
 
-static void what_is_kept_of_an_input_differs_by_the_secret(void **state)
+static void what_is_kept_of_an_input_differs_by_the_secret(void **)
 {
-    (void)state;
     uint8_t tags[2][JOB_TAG_BYTES];
     for (uint8_t i = 0; i < 2; i++) {
         struct replica_core r = begin();
@@ -326,9 +313,8 @@ static void what_is_kept_of_an_input_differs_by_the_secret(void **state)
     assert_memory_not_equal(tags[0], tags[1], JOB_TAG_BYTES);
 }
 
-static void a_cluster_with_functions_refuses(void **state)
+static void a_cluster_with_functions_refuses(void **)
 {
-    (void)state;
     struct buffer s = {};
     struct errmsg msg = {.text = ""};
     saved(&s);
@@ -341,9 +327,8 @@ static void a_cluster_with_functions_refuses(void **state)
     buffer_close(&s);
 }
 
-static void a_deploy_ends_a_restore_under_way(void **state)
+static void a_deploy_ends_a_restore_under_way(void **)
 {
-    (void)state;
     struct buffer s = {};
     saved(&s);
     struct replica_core r = begin();
@@ -354,9 +339,8 @@ static void a_deploy_ends_a_restore_under_way(void **state)
     buffer_close(&s);
 }
 
-static void pieces_out_of_order_are_refused(void **state)
+static void pieces_out_of_order_are_refused(void **)
 {
-    (void)state;
     struct buffer s = {};
     saved(&s);
     struct replica_core r = begin();
@@ -370,9 +354,8 @@ static void pieces_out_of_order_are_refused(void **state)
     buffer_close(&s);
 }
 
-static void a_piece_given_again_is_fine(void **state)
+static void a_piece_given_again_is_fine(void **)
 {
-    (void)state;
     struct buffer s = {};
     saved(&s);
     struct replica_core r = begin();
@@ -384,9 +367,8 @@ static void a_piece_given_again_is_fine(void **state)
     buffer_close(&s);
 }
 
-static void a_new_restore_takes_the_place_of_one_under_way(void **state)
+static void a_new_restore_takes_the_place_of_one_under_way(void **)
 {
-    (void)state;
     struct buffer s = {};
     saved(&s);
     struct replica_core r = begin();
@@ -397,9 +379,8 @@ static void a_new_restore_takes_the_place_of_one_under_way(void **state)
     buffer_close(&s);
 }
 
-static void a_broken_state_changes_nothing(void **state)
+static void a_broken_state_changes_nothing(void **)
 {
-    (void)state;
     struct buffer s = {};
     saved(&s);
     for (size_t i = 0; i < s.size; i += 3) {
@@ -419,9 +400,8 @@ static void a_broken_state_changes_nothing(void **state)
     buffer_close(&s);
 }
 
-static void sizes_beyond_the_limits_are_refused(void **state)
+static void sizes_beyond_the_limits_are_refused(void **)
 {
-    (void)state;
     struct buffer s = {};
     saved(&s);
     struct replica_core r = begin();
@@ -438,9 +418,8 @@ static void sizes_beyond_the_limits_are_refused(void **state)
 }
 
 /* A replica that gets the first pieces by a snapshot ends as the others do. */
-static void pieces_travel_in_snapshots(void **state)
+static void pieces_travel_in_snapshots(void **)
 {
-    (void)state;
     struct buffer s = {}, snapshot = {};
     saved(&s);
     struct replica_core a = begin(), b = begin();
@@ -460,9 +439,8 @@ static void pieces_travel_in_snapshots(void **state)
     buffer_close(&snapshot);
 }
 
-static void a_pinned_snapshot_outlives_the_restore(void **state)
+static void a_pinned_snapshot_outlives_the_restore(void **)
 {
-    (void)state;
     struct buffer s = {};
     struct parts parts = {};
     saved(&s);
@@ -479,9 +457,8 @@ static void a_pinned_snapshot_outlives_the_restore(void **state)
     buffer_close(&s);
 }
 
-static void a_backup_of_a_later_cluster_version_is_refused(void **state)
+static void a_backup_of_a_later_cluster_version_is_refused(void **)
 {
-    (void)state;
     const struct command version = {.type = COMMAND_CLUSTER_VERSION,
                                     .command_cluster_version = {.version = 2}};
     struct buffer s = {};
@@ -502,9 +479,8 @@ static void a_backup_of_a_later_cluster_version_is_refused(void **state)
     buffer_close(&s);
 }
 
-static void a_backup_of_an_earlier_one_leaves_the_version(void **state)
+static void a_backup_of_an_earlier_one_leaves_the_version(void **)
 {
-    (void)state;
     const struct command version = {.type = COMMAND_CLUSTER_VERSION,
                                     .command_cluster_version = {.version = 2}};
     struct buffer s = {};
@@ -531,9 +507,8 @@ static struct status restore_held(struct replica_core *r, const struct buffer *s
     return done;
 }
 
-static void a_hold_comes_with_the_state(void **state)
+static void a_hold_comes_with_the_state(void **)
 {
-    (void)state;
     struct buffer plain = {}, held = {};
     saved(&plain);
     struct replica_core r = begin();
@@ -553,9 +528,8 @@ static void a_hold_comes_with_the_state(void **state)
     buffer_close(&held);
 }
 
-static void a_state_that_cannot_be_held_does_not_come_back(void **state)
+static void a_state_that_cannot_be_held_does_not_come_back(void **)
 {
-    (void)state;
     struct buffer s = {};
     saved(&s);
     struct replica_core r = begin();
@@ -575,9 +549,8 @@ static void a_state_that_cannot_be_held_does_not_come_back(void **state)
     buffer_close(&s);
 }
 
-static void a_leader_refuses_a_reason_that_no_setting_takes(void **state)
+static void a_leader_refuses_a_reason_that_no_setting_takes(void **)
 {
-    (void)state;
     struct buffer s = {};
     struct errmsg msg = {.text = ""};
     saved(&s);
@@ -638,9 +611,8 @@ static struct status judge_last(const struct buffer *s, struct errmsg *msg)
     return judged;
 }
 
-static void a_leader_refuses_functions_that_no_deploy_lets_in(void **state)
+static void a_leader_refuses_functions_that_no_deploy_lets_in(void **)
 {
-    (void)state;
     struct buffer good = {}, bad = {};
     struct errmsg msg = {.text = ""};
     state_of(1024, 1, &good); /* more than a new revision may have */
@@ -657,9 +629,8 @@ static void a_leader_refuses_functions_that_no_deploy_lets_in(void **state)
     buffer_close(&bad);
 }
 
-static void a_leader_refuses_a_time_that_cannot_be(void **state)
+static void a_leader_refuses_a_time_that_cannot_be(void **)
 {
-    (void)state;
     static const uint64_t year_10000_ms = 253402300800000;
     struct buffer last = {}, after = {};
     struct errmsg msg = {.text = ""};

@@ -102,9 +102,8 @@ static enum status_code probe(int get_status, struct errmsg *msg)
                msg);
 }
 
-static void each_kind_of_request_to_a_busy_bucket_is_repeated(void **state)
+static void each_kind_of_request_to_a_busy_bucket_is_repeated(void **)
 {
-    (void)state;
     const struct bucket b = {.get_status = 200, .faults = "b-b-b"};
     assert_int_equal(run(b, s3_probe, "PUT PUT GET GET DELETE DELETE ", NULL), STATUS_OK);
     assert_int_equal(probe(501, NULL), STATUS_UNAVAILABLE);
@@ -120,27 +119,24 @@ static struct status download(struct s3 *s, struct errmsg *msg)
     return status;
 }
 
-static void a_repeated_download_passes_each_byte_once(void **state)
+static void a_repeated_download_passes_each_byte_once(void **)
 {
-    (void)state;
     struct bucket b = {.get_status = 200, .faults = "cb"};
     assert_int_equal(run(b, download, "GET GET GET ", NULL), STATUS_OK);
     b.faults = "ccc";
     assert_int_equal(run(b, download, "GET GET GET ", NULL), STATUS_UNAVAILABLE);
 }
 
-static void a_bucket_that_cannot_be_read_is_refused(void **state)
+static void a_bucket_that_cannot_be_read_is_refused(void **)
 {
-    (void)state;
     struct errmsg msg = {.text = ""};
     assert_int_equal(probe(200, &msg), STATUS_OK);
     assert_int_equal(probe(403, &msg), STATUS_DENIED);
     assert_non_null(strstr(msg.text, "GET .skep-write-test: the bucket returned HTTP 403"));
 }
 
-static void an_object_that_another_probe_has_deleted_is_no_failure(void **state)
+static void an_object_that_another_probe_has_deleted_is_no_failure(void **)
 {
-    (void)state;
     struct errmsg msg = {.text = ""};
     assert_int_equal(probe(404, &msg), STATUS_OK);
 }

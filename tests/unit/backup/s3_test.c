@@ -35,9 +35,8 @@ static struct status parse(const char *text, struct target_list *out, char *toke
                          (struct target_visitor){out, entry_add}, token, NULL);
 }
 
-static void a_bucket_s_list_is_read(void **state)
+static void a_bucket_s_list_is_read(void **)
 {
-    (void)state;
     static const char text[] =
         "<?xml version=\"1.0\"?><ListBucketResult xmlns=\"x\"><Name>b</Name>"
         "<IsTruncated>false</IsTruncated>"
@@ -56,9 +55,8 @@ static void a_bucket_s_list_is_read(void **state)
     target_list_close(&list);
 }
 
-static void a_truncated_list_names_its_next_page(void **state)
+static void a_truncated_list_names_its_next_page(void **)
 {
-    (void)state;
     struct target_list list = {.count = 0};
     char token[S3_TOKEN_BYTES_MAX];
     assert_int_equal(parse("<ListBucketResult><IsTruncated>true</IsTruncated>"
@@ -79,9 +77,8 @@ static struct status credentials(const char *text, struct s3_credentials *out)
     return s3_credentials_parse("f", text, strlen(text), out, NULL);
 }
 
-static void credentials_are_read_as_aws_writes_them(void **state)
+static void credentials_are_read_as_aws_writes_them(void **)
 {
-    (void)state;
     struct s3_credentials c;
     assert_int_equal(credentials("# ours\n[default]\n aws_access_key_id = AKIA1 \r\n"
                                  "aws_secret_access_key=a/b+c=\nregion = x\n[other]\n"
@@ -94,9 +91,8 @@ static void credentials_are_read_as_aws_writes_them(void **state)
     assert_string_equal(c.session_token, "");
 }
 
-static void a_session_token_may_be_long(void **state)
+static void a_session_token_may_be_long(void **)
 {
-    (void)state;
     struct s3_credentials c;
     struct errmsg msg;
     struct buffer text = {};
@@ -118,17 +114,15 @@ static void a_session_token_may_be_long(void **state)
     buffer_close(&text);
 }
 
-static void half_credentials_are_refused(void **state)
+static void half_credentials_are_refused(void **)
 {
-    (void)state;
     struct s3_credentials c;
     assert_int_equal(credentials("aws_access_key_id = AKIA1\n", &c).code, STATUS_INVALID);
     assert_int_equal(credentials("", &c).code, STATUS_INVALID);
 }
 
-static void credentials_that_others_may_read_are_refused(void **state)
+static void credentials_that_others_may_read_are_refused(void **)
 {
-    (void)state;
     struct s3_credentials c;
     char path[] = "/tmp/skep-credentials.XXXXXX";
     int fd = mkostemp(path, O_CLOEXEC);

@@ -68,9 +68,8 @@ static void put(struct place *p, uint64_t index)
     assert_int_equal(target_put(p->target, name, p->content, NULL).code, STATUS_OK);
 }
 
-static void names_tell_time_and_index(void **state)
+static void names_tell_time_and_index(void **)
 {
-    (void)state;
     char name[TARGET_NAME_BYTES];
     struct target_entry e;
     target_name(&cluster, when_ms + 999, 77, true, name);
@@ -81,9 +80,8 @@ static void names_tell_time_and_index(void **state)
     assert_true(e.payloads);
 }
 
-static void names_tell_whether_there_are_payloads(void **state)
+static void names_tell_whether_there_are_payloads(void **)
 {
-    (void)state;
     char name[TARGET_NAME_BYTES];
     struct target_entry e;
     target_name(&cluster, when_ms, 77, false, name);
@@ -93,9 +91,8 @@ static void names_tell_whether_there_are_payloads(void **state)
     assert_false(e.payloads);
 }
 
-static void other_names_are_not_ours(void **state)
+static void other_names_are_not_ours(void **)
 {
-    (void)state;
     static const char *const names[] = {
         "",
         "prod",
@@ -135,9 +132,8 @@ static void a_folder_lists_newest_first(void **state)
     target_list_close(&list);
 }
 
-static void the_newest_is_not_one_of_the_future(void **state)
+static void the_newest_is_not_one_of_the_future(void **)
 {
-    (void)state;
     struct target_entry items[] = {{.time_ms = 9000}, {.time_ms = 5000}, {.time_ms = 1000}};
     const struct target_list l = {.items = items, .count = 3};
     assert_int_equal(target_list_age_ms(&l, 9000), 0);
@@ -146,9 +142,8 @@ static void the_newest_is_not_one_of_the_future(void **state)
     assert_int_equal(target_list_age_ms(&(struct target_list){.count = 0}, 9000), UINT64_MAX);
 }
 
-static void those_made_since_a_time_are_counted_with_that_time(void **state)
+static void those_made_since_a_time_are_counted_with_that_time(void **)
 {
-    (void)state;
     struct target_entry items[] = {{.time_ms = 9000}, {.time_ms = 5000}, {.time_ms = 1000}};
     const struct target_list l = {.items = items, .count = 3};
     assert_int_equal(target_list_since(&l, 0), 3);
@@ -515,9 +510,8 @@ static void a_canceled_put_into_a_bucket_reads_no_further(void **state)
     assert_int_equal(unlink(path), 0);
 }
 
-static void a_name_tells_its_cluster(void **state)
+static void a_name_tells_its_cluster(void **)
 {
-    (void)state;
     struct name of;
     struct target_entry e;
     assert_true(target_name_split("eu-prod-2-20270131T083005Z-7.skepbackup", &of, &e));
@@ -527,9 +521,8 @@ static void a_name_tells_its_cluster(void **state)
     assert_false(target_name_split("../prod-20270131T083005Z-7.skepbackup", &of, &e));
 }
 
-static void the_latest_is_neither_an_extra_nor_of_the_future(void **state)
+static void the_latest_is_neither_an_extra_nor_of_the_future(void **)
 {
-    (void)state;
     struct target_entry e[] = {{.time_ms = when_ms + DAY_MS, .payloads = true},
                                {.time_ms = when_ms},
                                {.time_ms = when_ms - DAY_MS, .payloads = true}};

@@ -9,9 +9,8 @@
 
 #include <string.h>
 
-static void a_login_a_query_and_a_fragment_are_left_out(void **state)
+static void a_login_a_query_and_a_fragment_are_left_out(void **)
 {
-    (void)state;
     static const struct {
         const char *url, *scheme, *host, *authority, *path;
         uint16_t port;
@@ -34,9 +33,8 @@ static void a_login_a_query_and_a_fragment_are_left_out(void **state)
     }
 }
 
-static void a_wrong_url_has_no_parts_and_is_not_quoted(void **state)
+static void a_wrong_url_has_no_parts_and_is_not_quoted(void **)
 {
-    (void)state;
     char long_host[URL_HOST_BYTES + 16] = "https://";
     memset(long_host + strlen(long_host), 'a', URL_HOST_BYTES);
     const char *const urls[] = {

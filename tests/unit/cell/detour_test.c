@@ -60,9 +60,8 @@ static pid_t pausing_child(void)
     return child;
 }
 
-static void a_stop_is_not_lost(void **state)
+static void a_stop_is_not_lost(void **)
 {
-    (void)state;
     const uint64_t none[6] = {};
     struct user_regs_struct asked;
     int status = 0;
@@ -145,15 +144,13 @@ static void start_program_during(detour_steps *steps)
     assert_int_equal(close(ends[0]) | close(go[0]) | close(go[1]), 0);
 }
 
-static void a_program_started_meanwhile_ends_it(void **state)
+static void a_program_started_meanwhile_ends_it(void **)
 {
-    (void)state;
     start_program_during(call_until_it_ends);
 }
 
-static void a_last_stop_that_is_passed_unseen_ends_it(void **state)
+static void a_last_stop_that_is_passed_unseen_ends_it(void **)
 {
-    (void)state;
     start_program_during(call_after_it_was_killed);
 }
 

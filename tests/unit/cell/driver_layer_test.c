@@ -14,9 +14,8 @@ static struct folder folder;
 static struct cell_spec spec;
 static char layer[PATH_MAX];
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     static struct cell_mount links[] = {
         {.source = LIBCUDA, .target = CELL_DRIVER_LIBRARIES "/libcuda.so.1"},
         {.source = LIBCUDA, .target = CELL_DRIVER_LIBRARIES "/libcuda.so"},
@@ -31,9 +30,8 @@ static int setup(void **state)
     return chdir(folder.path);
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     folder_close(&folder);
     return chdir("/");
 }
@@ -75,9 +73,8 @@ static const char *link_at(const char *path)
     return target;
 }
 
-static void the_libraries_go_where_the_root_has_its_own(void **state)
+static void the_libraries_go_where_the_root_has_its_own(void **)
 {
-    (void)state;
     layer_make("");
     assert_string_equal(link_at(CELL_DRIVER_LIBRARIES "/libcuda.so.1"), LIBCUDA);
     assert_string_equal(link_at("/usr/lib/libcuda.so.1"), CELL_DRIVER_LIBRARIES "/libcuda.so.1");
@@ -90,9 +87,8 @@ static void the_libraries_go_where_the_root_has_its_own(void **state)
     assert_string_equal(link_at("/usr/lib64/libcuda.so"), "");
 }
 
-static void an_images_links_are_followed_within_it(void **state)
+static void an_images_links_are_followed_within_it(void **)
 {
-    (void)state;
     layer_make("mkdir -p usr opt/bin opt/lib etc; ln -s /opt/bin usr/bin; ln -s "
                "../../../../opt/lib usr/lib64;"
                "mkdir ../outside; ln -s \"$PWD/../outside\" etc/vulkan; mkfifo etc/ld.so.cache");
@@ -102,17 +98,15 @@ static void an_images_links_are_followed_within_it(void **state)
         "rmdir ../outside; [ ! -e $1/usr ]; ldconfig -p -C $1/etc/ld.so.cache | grep -q '^2 libs'");
 }
 
-static void a_dangling_link_of_the_image_stays(void **state)
+static void a_dangling_link_of_the_image_stays(void **)
 {
-    (void)state;
     layer_make("mkdir etc; ln -s ../run/vulkan etc/vulkan");
     shell("[ ! -e $1/etc/vulkan ]");
 }
 
 /* ldconfig lists the entries in the file's order, which the loader's bisection depends on. */
-static void the_cache_keeps_the_images_entries_in_order(void **state)
+static void the_cache_keeps_the_images_entries_in_order(void **)
 {
-    (void)state;
     layer_make("mkdir etc; ldconfig -X -i -c compat -C etc/ld.so.cache 2>/dev/null");
     shell("ldconfig -p -C etc/ld.so.cache | grep '=>' | grep -v 'hwcap\\|libcuda.so' >../old;"
           "ldconfig -p -C $1/etc/ld.so.cache | grep '=>' >../new;"
@@ -123,9 +117,8 @@ static void the_cache_keeps_the_images_entries_in_order(void **state)
           "grep -q 'libcuda.so.1 .*=> " CELL_DRIVER_LIBRARIES "/libcuda.so.1' ../new");
 }
 
-static void only_a_later_libcuda_of_the_image_replaces_the_nodes(void **state)
+static void only_a_later_libcuda_of_the_image_replaces_the_nodes(void **)
 {
-    (void)state;
     spec.driver_branch = 580;
     layer_make("mkdir -p opt/compat usr/local; ln -s /opt usr/local/cuda;"
                "cd opt/compat; touch libcuda.so.1 libcuda.so.580.2 README");
@@ -150,9 +143,8 @@ static const struct root_entry *entry_at(const struct root_scan *scan, const cha
     return NULL;
 }
 
-static void only_the_directories_with_links_get_an_overlay(void **state)
+static void only_the_directories_with_links_get_an_overlay(void **)
 {
-    (void)state;
     struct root_scan scan;
     layer_make("mkdir -p usr/lib usr/share etc opt; touch etc/ld.so.cache");
     assert_true(status_is_ok(root_scan(&spec, layer, &scan, NULL)));

@@ -113,9 +113,8 @@ static void assert_refused(long number, int error)
     assert_null(call_handler((int)number));
 }
 
-static void ordinary_calls_are_allowed(void **state)
+static void ordinary_calls_are_allowed(void **)
 {
-    (void)state;
     static const long calls[] = {SYS_read,    SYS_write,     SYS_fstat,        SYS_mmap,
                                  SYS_futex,   SYS_execve,    SYS_exit_group,   SYS_sendmsg,
                                  SYS_recvmsg, SYS_getrandom, SYS_clock_gettime};
@@ -124,9 +123,8 @@ static void ordinary_calls_are_allowed(void **state)
     }
 }
 
-static void dangerous_calls_are_refused(void **state)
+static void dangerous_calls_are_refused(void **)
 {
-    (void)state;
     static const long calls[] = {
         SYS_mount,   SYS_umount2,     SYS_unshare, SYS_setns,       SYS_ptrace,
         SYS_bpf,     SYS_keyctl,      SYS_chroot,  SYS_init_module, SYS_perf_event_open,
@@ -139,9 +137,8 @@ static void dangerous_calls_are_refused(void **state)
     }
 }
 
-static void only_route_sockets_come_with_interfaces(void **state)
+static void only_route_sockets_come_with_interfaces(void **)
 {
-    (void)state;
     assert_int_equal(ask(SYS_socket, AF_NETLINK, SOCK_RAW, 0), TO_SENTRY);
     for (unsigned kind = 0; kind < 4; kind++) {
         const struct filter *f = filter_choose((kind & 1) != 0, (kind & 2) != 0, true, false);
@@ -153,11 +150,10 @@ static void only_route_sockets_come_with_interfaces(void **state)
     }
 }
 
-static void terminals_come_without_forged_input(void **state)
+static void terminals_come_without_forged_input(void **)
 {
     static const uint64_t refused[] = {TIOCSTI, TIOCSETD, TIOCLINUX, TIOCCONS, TIOCGPTPEER};
     const uint64_t high = UINT64_C(0xffffffff) << 32;
-    (void)state;
     assert_int_equal(ask(SYS_ioctl, 3, TIOCGPTN, 0), TO_SENTRY);
     for (unsigned kind = 0; kind < 8; kind++) {
         const struct filter *f =
@@ -171,25 +167,22 @@ static void terminals_come_without_forged_input(void **state)
     }
 }
 
-static void numa_hints_are_refused_without_a_line(void **state)
+static void numa_hints_are_refused_without_a_line(void **)
 {
-    (void)state;
     assert_int_equal(ask(SYS_mbind, 0, 0, 0), ANSWERED(EPERM));
     assert_int_equal(ask(SYS_set_mempolicy, 0, 0, 0), ANSWERED(EPERM));
 }
 
-static void calls_with_an_older_way_do_not_exist(void **state)
+static void calls_with_an_older_way_do_not_exist(void **)
 {
-    (void)state;
     assert_int_equal(ask(SYS_clone3, 0, 0, 0), ANSWERED(ENOSYS));
     assert_int_equal(ask(SYS_io_uring_setup, 0, 0, 0), TO_SENTRY);
     assert_refused(SYS_io_uring_setup, ENOSYS);
 }
 
 /* Also those that the kernel will only have tomorrow. */
-static void unknown_calls_do_not_exist(void **state)
+static void unknown_calls_do_not_exist(void **)
 {
-    (void)state;
     for (long number = 470; number < 2000; number++) {
         assert_int_equal(ask(number, 0, 0, 0), TO_SENTRY);
         assert_null(call_handler((int)number));
@@ -204,9 +197,8 @@ static bool is_restored_only(long number)
            number == SYS_getrusage || number == SYS_times;
 }
 
-static void mediated_calls_have_a_handler(void **state)
+static void mediated_calls_have_a_handler(void **)
 {
-    (void)state;
     size_t count = 0;
     const struct syscall_row *rows = syscall_rows(&count);
     for (size_t i = 0; i < count; i++) {
@@ -226,9 +218,8 @@ static void mediated_calls_have_a_handler(void **state)
     }
 }
 
-static void calls_with_paths_and_addresses_are_native(void **state)
+static void calls_with_paths_and_addresses_are_native(void **)
 {
-    (void)state;
     enum { FCHMODAT2 = 452 };
     static const int calls[] = {SYS_openat,     SYS_newfstatat, SYS_statx,
                                 SYS_readlinkat, SYS_renameat2,  FCHMODAT2,
@@ -241,9 +232,8 @@ static void calls_with_paths_and_addresses_are_native(void **state)
     assert_int_equal(ask_of(filter_of_set_id(), FCHMODAT2, 3, 1, S_ISUID), ANSWERED(ENOSYS));
 }
 
-static void only_a_nonblocking_read_of_a_file_goes_to_the_sentry(void **state)
+static void only_a_nonblocking_read_of_a_file_goes_to_the_sentry(void **)
 {
-    (void)state;
     static const uint64_t native[] = {O_RDONLY, O_NOFOLLOW | O_CLOEXEC, O_NONBLOCK | O_DIRECTORY,
                                       O_NONBLOCK | O_WRONLY, O_NONBLOCK | O_RDWR};
     for (size_t i = 0; i < sizeof native / sizeof native[0]; i++) {
@@ -252,9 +242,8 @@ static void only_a_nonblocking_read_of_a_file_goes_to_the_sentry(void **state)
     assert_int_equal(ask(SYS_openat, 1, 1, O_NONBLOCK | O_NOFOLLOW), TO_SENTRY);
 }
 
-static void the_opens_of_a_recursive_search_are_native(void **state)
+static void the_opens_of_a_recursive_search_are_native(void **)
 {
-    (void)state;
     const uint64_t flags = O_NONBLOCK | O_NOFOLLOW | O_NOCTTY;
     assert_int_equal(ask(SYS_openat, 5, 1, flags), ALLOWED);
     assert_int_equal(ask(SYS_openat, 5, 1, flags | O_CLOEXEC), TO_SENTRY);
@@ -263,9 +252,8 @@ static void the_opens_of_a_recursive_search_are_native(void **state)
     assert_int_equal(ask(SYS_openat, (uint64_t)AT_FDCWD, 1, flags), TO_SENTRY);
 }
 
-static void no_device_is_created(void **state)
+static void no_device_is_created(void **)
 {
-    (void)state;
     static const uint64_t types[] = {0, S_IFREG, S_IFIFO, S_IFSOCK, S_IFCHR, S_IFBLK};
     for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {
         const uint32_t expected = S_ISCHR(types[i]) || S_ISBLK(types[i]) ? TO_SENTRY : ALLOWED;
@@ -274,18 +262,16 @@ static void no_device_is_created(void **state)
     assert_refused(SYS_mknodat, EPERM);
 }
 
-static void the_kernel_decides_about_dropping_root(void **state)
+static void the_kernel_decides_about_dropping_root(void **)
 {
-    (void)state;
     assert_int_equal(ask(SYS_setgroups, 0, 0, 0), ALLOWED);
     assert_int_equal(ask(SYS_prctl, PR_SET_KEEPCAPS, 1, 0), ALLOWED);
     assert_int_equal(ask(SYS_prctl, PR_CAP_AMBIENT, PR_CAP_AMBIENT_CLEAR_ALL, 0), ALLOWED);
 }
 
 /* Only what lets others wait for a socket's end; the kernel looks at 32 bits. */
-static void socket_options_are_native_but_one(void **state)
+static void socket_options_are_native_but_one(void **)
 {
-    (void)state;
     const uint64_t high = UINT64_C(5) << 32;
     for (uint64_t option = 0; option < 128; option++) {
         uint32_t expected = option == SO_LINGER ? TO_SENTRY : ALLOWED;
@@ -295,9 +281,8 @@ static void socket_options_are_native_but_one(void **state)
     }
 }
 
-static void files_are_not_watched_or_leased(void **state)
+static void files_are_not_watched_or_leased(void **)
 {
-    (void)state;
     for (uint64_t command = 0; command < 1100; command++) {
         bool refused = (command >= F_SETLEASE && command <= 1027) || command > 1038;
         assert_int_equal(ask(SYS_fcntl, 3, command, 0), refused ? TO_SENTRY : ALLOWED);
@@ -306,9 +291,8 @@ static void files_are_not_watched_or_leased(void **state)
     assert_refused(SYS_fcntl, EINVAL);
 }
 
-static void huge_pages_are_not_for_cells(void **state)
+static void huge_pages_are_not_for_cells(void **)
 {
-    (void)state;
     const uint64_t flags = MAP_PRIVATE | MAP_ANONYMOUS;
     struct seccomp_data data = {.nr = SYS_mmap, .arch = ARCH_AUDIT, .args = {0, 4096, 3, flags}};
     assert_int_equal(run(&data), ALLOWED);
@@ -322,9 +306,8 @@ static void huge_pages_are_not_for_cells(void **state)
     assert_refused(SYS_memfd_create, EINVAL);
 }
 
-static void clone_may_make_threads_and_no_namespaces(void **state)
+static void clone_may_make_threads_and_no_namespaces(void **)
 {
-    (void)state;
     assert_int_equal(ask(SYS_clone, 17, 0, 0), ALLOWED);
     assert_int_equal(ask(SYS_clone,
                          CLONE_VM | CLONE_FS | CLONE_FILES | CLONE_SIGHAND | CLONE_THREAD |
@@ -339,9 +322,8 @@ static void clone_may_make_threads_and_no_namespaces(void **state)
     }
 }
 
-static void sockets_are_unix_tcp_and_udp(void **state)
+static void sockets_are_unix_tcp_and_udp(void **)
 {
-    (void)state;
     assert_int_equal(ask(SYS_socket, AF_UNIX, SOCK_STREAM, 0), ALLOWED);
     assert_int_equal(ask(SYS_socket, AF_INET, SOCK_STREAM, 6), ALLOWED);
     assert_int_equal(ask(SYS_socket, AF_INET6, SOCK_DGRAM, 17), ALLOWED);
@@ -357,9 +339,8 @@ static void sockets_are_unix_tcp_and_udp(void **state)
 
 /* The kernel looks at 32 bits of an ioctl's number: no upper bit may turn a refused one into an
  * allowed. */
-static void terminals_cannot_be_typed_into(void **state)
+static void terminals_cannot_be_typed_into(void **)
 {
-    (void)state;
     assert_int_equal(ask(SYS_ioctl, 0, TCGETS, 0), ALLOWED);
     assert_int_equal(ask(SYS_ioctl, 0, FIONREAD, 0), ALLOWED);
     assert_int_not_equal(ask(SYS_ioctl, 0, TIOCSTI, 0), ALLOWED);
@@ -367,25 +348,22 @@ static void terminals_cannot_be_typed_into(void **state)
     assert_int_not_equal(ask(SYS_ioctl, 0, 0x541c, 0), ALLOWED);
 }
 
-static void personality_stays(void **state)
+static void personality_stays(void **)
 {
-    (void)state;
     assert_int_equal(ask(SYS_personality, 0, 0, 0), ALLOWED);
     assert_int_equal(ask(SYS_personality, 0xffffffff, 0, 0), ALLOWED);
     assert_int_not_equal(ask(SYS_personality, 0x0040000, 0, 0), ALLOWED);
 }
 
-static void flushing_every_disk_succeeds_without_doing_it(void **state)
+static void flushing_every_disk_succeeds_without_doing_it(void **)
 {
-    (void)state;
     assert_int_equal(ask(SYS_sync, 0, 0, 0), ANSWERED(0));
     assert_int_equal(ask(SYS_syncfs, 0, 0, 0), ANSWERED(0));
 }
 
 /* Where the parts of its own memory are; nothing else of PR_SET_MM, and nobody else. */
-static void a_restorer_may_describe_its_memory(void **state)
+static void a_restorer_may_describe_its_memory(void **)
 {
-    (void)state;
     for (int gpu = 0; gpu < 2; gpu++) {
         const struct filter *plain = filter_choose(gpu != 0, false, false, false);
         const struct filter *restored = filter_choose(gpu != 0, true, false, false);
@@ -400,9 +378,8 @@ static void a_restorer_may_describe_its_memory(void **state)
 
 /* Of what it gives back, a restored process must find zeros; numbers that are not known yet may
  * promise that too. */
-static void a_restored_process_has_the_sentry_look_at_zeros(void **state)
+static void a_restored_process_has_the_sentry_look_at_zeros(void **)
 {
-    (void)state;
     for (uint64_t advice = 0; advice < 200; advice++) {
         bool looked_at = advice == MADV_DONTNEED || advice == MADV_FREE || advice >= 24 ||
                          (advice > MADV_DONTNEED && advice < MADV_FREE);
@@ -419,9 +396,8 @@ static void a_restored_process_has_the_sentry_look_at_zeros(void **state)
 
 /* What grows must grow by zeros, and sizes cannot be compared here. The sixth argument is for those
  * who know what they do. */
-static void a_restored_process_has_the_sentry_look_at_growth(void **state)
+static void a_restored_process_has_the_sentry_look_at_growth(void **)
 {
-    (void)state;
     struct seccomp_data data = {
         .nr = SYS_mremap, .arch = ARCH_AUDIT, .args = {4096, 4096, 8192, MREMAP_MAYMOVE}};
     for (int gpu = 0; gpu < 2; gpu++) {
@@ -437,9 +413,8 @@ static void a_restored_process_has_the_sentry_look_at_growth(void **state)
 }
 
 /* All other clocks are as fast as ever. */
-static void a_restored_process_asks_the_sentry_how_long_it_computed(void **state)
+static void a_restored_process_asks_the_sentry_how_long_it_computed(void **)
 {
-    (void)state;
     const struct filter *restored = filter_choose(false, true, false, false);
     for (uint64_t clock = 0; clock < 16; clock++) {
         bool computed = clock == CLOCK_PROCESS_CPUTIME_ID || clock == CLOCK_THREAD_CPUTIME_ID;
@@ -454,9 +429,8 @@ static void a_restored_process_asks_the_sentry_how_long_it_computed(void **state
 }
 
 /* Memory of the snapshot's is never there. */
-static void new_memory_of_a_restored_process_needs_no_look(void **state)
+static void new_memory_of_a_restored_process_needs_no_look(void **)
 {
-    (void)state;
     const uint64_t start = RESTORED_NEW_VALUE;
     const uint64_t last = start + ~RESTORED_NEW_BITS;
     const struct {
@@ -498,9 +472,8 @@ static bool gpu_request(uint32_t request)
 }
 
 /* Every type and number, with and without a size; and no number more than the driver's. */
-static void gpus_are_asked_in_cells_that_have_them(void **state)
+static void gpus_are_asked_in_cells_that_have_them(void **)
 {
-    (void)state;
     static const uint32_t uppers[] = {0, 0xc0200000, 0x30000000, 0x40040000};
     for (size_t u = 0; u < sizeof uppers / sizeof uppers[0]; u++) {
         for (uint32_t low = 0; low < 0x10000; low++) {
@@ -521,9 +494,8 @@ static bool is_for_gpu_workers(long number)
            number == SYS_process_vm_writev;
 }
 
-static void only_gpu_cells_let_workers_reach_each_other(void **state)
+static void only_gpu_cells_let_workers_reach_each_other(void **)
 {
-    (void)state;
     const struct filter *gpu = filter_choose(true, false, false, false);
     for (long number = 0; number < 500; number++) {
         if (is_for_gpu_workers(number)) {
@@ -537,9 +509,8 @@ static void only_gpu_cells_let_workers_reach_each_other(void **state)
 }
 
 /* Whatever the kind of cell. */
-static void kinds_agree_on_the_rest(void **state)
+static void kinds_agree_on_the_rest(void **)
 {
-    (void)state;
     for (int kind = 1; kind < 4; kind++) {
         const struct filter *f = filter_choose((kind & 1) != 0, (kind & 2) != 0, false, false);
         for (long number = 0; number < 500; number++) {
@@ -558,9 +529,8 @@ static void kinds_agree_on_the_rest(void **state)
 }
 
 /* Whoever took over the sentry finds no way to more: each of these ends it. */
-static void the_sentry_may_not_do_more_than_it_does(void **state)
+static void the_sentry_may_not_do_more_than_it_does(void **)
 {
-    (void)state;
     static const long never[] = {
         SYS_execve,
         SYS_execveat,
@@ -623,9 +593,8 @@ static void the_sentry_may_not_do_more_than_it_does(void **state)
     }
 }
 
-static void another_architecture_is_killed(void **state)
+static void another_architecture_is_killed(void **)
 {
-    (void)state;
     struct seccomp_data data = {.nr = SYS_read, .arch = AUDIT_ARCH_I386};
     assert_int_equal(run(&data), SECCOMP_RET_KILL_PROCESS);
     data.arch = AUDIT_ARCH_ARM;
@@ -633,15 +602,13 @@ static void another_architecture_is_killed(void **state)
 }
 
 #ifdef __x86_64__
-static void the_x32_table_is_killed(void **state)
+static void the_x32_table_is_killed(void **)
 {
-    (void)state;
     assert_int_equal(ask(0x40000000 + SYS_read, 0, 0, 0), SECCOMP_RET_KILL_PROCESS);
 }
 
-static void older_calls_follow_the_rules_of_newer_ones(void **state)
+static void older_calls_follow_the_rules_of_newer_ones(void **)
 {
-    (void)state;
     static const uint64_t flags[] = {O_RDONLY, O_WRONLY, O_RDWR, O_DIRECTORY,
                                      O_NOFOLLOW | O_CLOEXEC};
     for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
@@ -662,9 +629,8 @@ static void older_calls_follow_the_rules_of_newer_ones(void **state)
 }
 
 /* By the mark of skep-restore, which becomes each thread so, and of the sentry. */
-static void a_marked_return_needs_no_look(void **state)
+static void a_marked_return_needs_no_look(void **)
 {
-    (void)state;
     assert_int_equal(ask(SYS_rt_sigreturn, RESTORED_RETURN_MARK, 0, 0), ALLOWED);
     assert_int_equal(ask(SYS_rt_sigreturn, (uint32_t)RESTORED_RETURN_MARK, 0, 0), TO_SENTRY);
     assert_int_equal(ask(SYS_rt_sigreturn, 0, 0, 0), TO_SENTRY);
@@ -675,15 +641,13 @@ static void a_marked_return_needs_no_look(void **state)
         cmocka_unit_test(older_calls_follow_the_rules_of_newer_ones),                              \
         cmocka_unit_test(a_marked_return_needs_no_look)
 #else
-static void a_return_from_a_handler_is_native(void **state)
+static void a_return_from_a_handler_is_native(void **)
 {
-    (void)state;
     assert_int_equal(ask(SYS_rt_sigreturn, 0, 0, 0), ALLOWED);
 }
 
-static void no_extension_is_turned_on(void **state)
+static void no_extension_is_turned_on(void **)
 {
-    (void)state;
     enum { SET_SHADOW_STACK_STATUS = 75, MAP_SHADOW_STACK = 453 };
     static const uint64_t refused[] = {PR_SVE_SET_VL, PR_SME_SET_VL, PR_SME_GET_VL,
                                        PR_SET_TAGGED_ADDR_CTRL, SET_SHADOW_STACK_STATUS};

@@ -22,17 +22,15 @@ static uint32_t host_of(struct id_map map, uint32_t stored)
     return NONE;
 }
 
-static void one_user_swaps_with_the_owner(void **state)
+static void one_user_swaps_with_the_owner(void **)
 {
-    (void)state;
     assert_string_equal(id_map_of_owner(5, 9).text,
                         "0 0 5\n5 9 1\n6 6 3\n9 5 1\n10 10 4294967285\n");
     assert_int_equal(host_of(id_map_of_owner(5, 5), 5), 5);
 }
 
-static void further_users_have_fixed_ids(void **state)
+static void further_users_have_fixed_ids(void **)
 {
-    (void)state;
     for (uint32_t first = 0; first <= FIRST; first += FIRST) {
         const struct id_map map = id_map_of_users(1000, first, 33);
         assert_int_equal(host_of(map, 1000), first + 33);
@@ -41,9 +39,8 @@ static void further_users_have_fixed_ids(void **state)
     }
 }
 
-static void no_user_stands_for_another_user_of_the_host(void **state)
+static void no_user_stands_for_another_user_of_the_host(void **)
 {
-    (void)state;
     static const uint32_t others[] = {0, 33, 1001, 65536, UINT32_MAX - 1};
     for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
         assert_int_equal(host_of(id_map_of_users(4000000000, FIRST, 40000), others[i]), others[i]);
@@ -51,9 +48,8 @@ static void no_user_stands_for_another_user_of_the_host(void **state)
     }
 }
 
-static void the_namespaces_user_replaces_only_the_first_user(void **state)
+static void the_namespaces_user_replaces_only_the_first_user(void **)
 {
-    (void)state;
     const uint32_t shared = ID_NAMESPACES_FIRST + 7;
     static const uint32_t users[] = {0, 1, 33, 65535};
     for (uint32_t first = 0; first <= FIRST; first += FIRST) {
@@ -77,9 +73,8 @@ static void the_namespaces_user_replaces_only_the_first_user(void **state)
     assert_string_equal(id_map_of_image(FIRST, 33, 0).text, "0 2013265920 65536\n");
 }
 
-static void ranges_avoid_reserved_ids(void **state)
+static void ranges_avoid_reserved_ids(void **)
 {
-    (void)state;
     assert_true(id_ranges_are_valid(FIRST, 2046));
     assert_false(id_ranges_are_valid(FIRST, 2047));
     assert_false(id_ranges_are_valid(0, 1));

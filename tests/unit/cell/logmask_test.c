@@ -62,31 +62,27 @@ static void expect_one(const char *value, const char *in, const char *expected)
     logmask_close(&m);
 }
 
-static void a_value_is_hidden_wherever_it_is_cut(void **state)
+static void a_value_is_hidden_wherever_it_is_cut(void **)
 {
-    (void)state;
     expect_one(VALUE, "a " VALUE " b " VALUE "\n", "a *** b ***\n");
     expect_one(VALUE, VALUE VALUE, "***");
     expect_one(VALUE, "hunter2?" VALUE ".", "hunter2?***.");
     expect_one(VALUE, "hunter2?hunter2>> no\n", "hunter2?hunter2>> no\n");
 }
 
-static void eight_bytes_are_the_least(void **state)
+static void eight_bytes_are_the_least(void **)
 {
-    (void)state;
     expect_one("1234567", "a 1234567 b", "a 1234567 b");
     expect_one("12345678", "a 12345678 b", "a *** b");
 }
 
-static void a_newline_at_the_end_is_no_part_of_it(void **state)
+static void a_newline_at_the_end_is_no_part_of_it(void **)
 {
-    (void)state;
     expect_one(VALUE "\r\n", "'" VALUE "' " VALUE "\r\n", "'***' ***\r\n");
 }
 
-static void values_that_overlap_leave_nothing(void **state)
+static void values_that_overlap_leave_nothing(void **)
 {
-    (void)state;
     struct logmask m = {.count = 0};
     add(&m, "abcdefgh");
     add(&m, "efghijkl");
@@ -97,18 +93,16 @@ static void values_that_overlap_leave_nothing(void **state)
 }
 
 /* The texts are those of base64(1) for VALUE behind "", "u:" and "u", and of basenc --base64url. */
-static void base64_is_hidden_at_each_place(void **state)
+static void base64_is_hidden_at_each_place(void **)
 {
-    (void)state;
     expect_one(VALUE, "aHVudGVyMj9odW50ZXIyPj4+fg==\n", "***g==\n");
     expect_one(VALUE, "dTpodW50ZXIyP2h1bnRlcjI+Pj5+\n", "dTp***\n");
     expect_one(VALUE, "dWh1bnRlcjI/aHVudGVyMj4+Pn4=\n", "dW***4=\n");
     expect_one(VALUE, "dWh1bnRlcjI_aHVudGVyMj4-Pn4=\n", "dW***4=\n");
 }
 
-static void base64_in_lines_is_hidden(void **state)
+static void base64_in_lines_is_hidden(void **)
 {
-    (void)state;
     static const char value[] = VALUE VALUE VALUE VALUE "12";
     expect_one(value,
                "aHVudGVyMj9odW50ZXIyPj4+fmh1bnRlcjI/"
@@ -120,9 +114,8 @@ static void base64_in_lines_is_hidden(void **state)
                "***\n");
 }
 
-static void what_is_no_beginning_goes_out_at_once(void **state)
+static void what_is_no_beginning_goes_out_at_once(void **)
 {
-    (void)state;
     struct logmask m = {.count = 0};
     struct buffer out = {};
     add(&m, VALUE);
@@ -133,16 +126,14 @@ static void what_is_no_beginning_goes_out_at_once(void **state)
     logmask_close(&m);
 }
 
-static void a_long_beginning_at_the_end_is_hidden(void **state)
+static void a_long_beginning_at_the_end_is_hidden(void **)
 {
-    (void)state;
     expect_one(VALUE, "a hunter2", "a hunter2");
     expect_one(VALUE, "a hunter2?", "a ***");
 }
 
-static void the_largest_value_is_hidden_in_a_long_write(void **state)
+static void the_largest_value_is_hidden_in_a_long_write(void **)
 {
-    (void)state;
     enum { SIZE = LOGMASK_VALUE_BYTES_MAX, TIMES = 5 };
     static uint8_t in[TIMES * (SIZE + 1)];
     struct logmask m = {.count = 0};
@@ -157,9 +148,8 @@ static void the_largest_value_is_hidden_in_a_long_write(void **state)
     logmask_close(&m);
 }
 
-static void the_value_added_longest_ago_goes(void **state)
+static void the_value_added_longest_ago_goes(void **)
 {
-    (void)state;
     struct logmask m = {.count = 0};
     char value[32];
     for (int i = 0; i <= LOGMASK_VALUES_MAX; i++) {
@@ -171,9 +161,8 @@ static void the_value_added_longest_ago_goes(void **state)
     logmask_close(&m);
 }
 
-static void without_memory_the_mask_stays(void **state)
+static void without_memory_the_mask_stays(void **)
 {
-    (void)state;
     for (unsigned n = 0, faults = 1; faults > 0; n++) {
         struct logmask m = {.count = 0};
         add(&m, "12345678");
@@ -186,9 +175,8 @@ static void without_memory_the_mask_stays(void **state)
     }
 }
 
-static void the_work_grows_with_what_is_looked_for(void **state)
+static void the_work_grows_with_what_is_looked_for(void **)
 {
-    (void)state;
     struct logmask m = {.count = 0};
     struct buffer out = {};
     assert_int_equal(logmask_write(&m, text_of("aaaa"), keep, &out), 4);
@@ -203,9 +191,8 @@ static void the_work_grows_with_what_is_looked_for(void **state)
 }
 
 /* The texts are those of Python's json.dumps and repr, once and twice, of PHP and of Go. */
-static void escapes_are_hidden(void **state)
+static void escapes_are_hidden(void **)
 {
-    (void)state;
     expect_one("pa\\ss\"w'ord", "\"pa\\\\ss\\\"w'ord\" 'pa\\\\ss\"w\\'ord'\n", "\"***\" '***'\n");
     expect_one("pa\\ss\"word", "\\\"pa\\\\\\\\ss\\\\\\\"word\\\"\n", "\\\"***\\\"\n");
     expect_one("do\\not\ttell", "'do\\\\not\\ttell'\n", "'***'\n");
@@ -216,9 +203,8 @@ static void escapes_are_hidden(void **state)
     expect_one(VALUE, "C:\\temp\\x\\u12 \\\n", "C:\\temp\\x\\u12 \\\n");
 }
 
-static void escapes_of_other_characters_than_ascii_are_hidden(void **state)
+static void escapes_of_other_characters_than_ascii_are_hidden(void **)
 {
-    (void)state;
     static const char value[] = "s\xC3\xA9\xE2\x82\xAC\xF0\x9F\x98\x80\xC2\xA0z";
     expect_one(value, "-s\\u00e9\\u20ac\\ud83d\\ude00\\u00a0z-", "-***-");
     expect_one(value, "-s\xC3\xA9\xE2\x82\xAC\\U0001f600\\xa0z-", "-***-");
@@ -226,9 +212,8 @@ static void escapes_of_other_characters_than_ascii_are_hidden(void **state)
     expect_one("not\xFFutf-8", "'not\\udcffutf-8'", "'***'");
 }
 
-static void a_byte_order_mark_is_no_part_of_it(void **state)
+static void a_byte_order_mark_is_no_part_of_it(void **)
 {
-    (void)state;
     expect_one("\xEF\xBB\xBF" VALUE "\r\n", VALUE " '\\ufeff" VALUE "'", "*** '\\ufeff***'");
     expect_one("\xEF\xBB\xBF" VALUE, "aHVudGVyMj9odW50ZXIyPj4+fg==\n", "***g==\n");
     static const char utf16[] = "\xFF\xFEp\0a\0s\0s\0w\0o\0r\0d\0\r\0\n";
@@ -238,9 +223,8 @@ static void a_byte_order_mark_is_no_part_of_it(void **state)
     logmask_close(&m);
 }
 
-static void each_long_line_is_hidden(void **state)
+static void each_long_line_is_hidden(void **)
 {
-    (void)state;
     static const char value[] =
         "key:\n  0123456789abcdef  \n0123456789abcde\nxx0123456789abcdefyy\n";
     expect_one(value, "1 0123456789abcdef\n2 0123456789abcde\n", "1 ***\n2 0123456789abcde\n");
@@ -252,9 +236,8 @@ static void each_long_line_is_hidden(void **state)
                "BEGIN\nQk9EWS1PRi1USEUt/S0VZ\nEND\n", "***\n");
 }
 
-static void the_work_does_not_grow_with_the_number_of_lines(void **state)
+static void the_work_does_not_grow_with_the_number_of_lines(void **)
 {
-    (void)state;
     static char value[LOGMASK_VALUE_BYTES_MAX + 1];
     enum { LINE = 32, LINES = LOGMASK_VALUE_BYTES_MAX / LINE };
     for (unsigned n = 0; n < LINES; n++) {
@@ -269,9 +252,8 @@ static void the_work_does_not_grow_with_the_number_of_lines(void **state)
     logmask_close(&m);
 }
 
-static void the_largest_value_is_hidden_with_the_longest_escapes(void **state)
+static void the_largest_value_is_hidden_with_the_longest_escapes(void **)
 {
-    (void)state;
     static uint8_t value[LOGMASK_VALUE_BYTES_MAX];
     struct logmask m = {.count = 0};
     struct buffer out = {};
@@ -285,9 +267,8 @@ static void the_largest_value_is_hidden_with_the_longest_escapes(void **state)
     logmask_close(&m);
 }
 
-static void endless_backslashes_do_not_wait_for_ever(void **state)
+static void endless_backslashes_do_not_wait_for_ever(void **)
 {
-    (void)state;
     static uint8_t in[32 * LOGMASK_VALUE_BYTES_MAX];
     struct logmask m = {.count = 0};
     struct buffer out = {};
@@ -302,9 +283,8 @@ static void endless_backslashes_do_not_wait_for_ever(void **state)
     logmask_close(&m);
 }
 
-static void a_complete_text_may_end_like_a_beginning(void **state)
+static void a_complete_text_may_end_like_a_beginning(void **)
 {
-    (void)state;
     struct logmask m = {.count = 0};
     struct buffer out = {};
     add(&m, "postgres://app:hunter2@db");
@@ -314,9 +294,8 @@ static void a_complete_text_may_end_like_a_beginning(void **state)
     logmask_close(&m);
 }
 
-static void pinned_values_stay_also_in_a_copy(void **state)
+static void pinned_values_stay_also_in_a_copy(void **)
 {
-    (void)state;
     struct logmask m = {.count = 0}, copy = {.count = 0};
     struct buffer saved = {};
     char value[32];
@@ -340,9 +319,8 @@ static void pinned_values_stay_also_in_a_copy(void **state)
 }
 
 /* Moves the offsets as if the beginning of the value had been printed for almost 4 GiB. */
-static void a_match_is_not_mistaken_for_one_4_gib_earlier(void **state)
+static void a_match_is_not_mistaken_for_one_4_gib_earlier(void **)
 {
-    (void)state;
     enum { REPEATS = 100 };
     const uint32_t skipped = UINT32_MAX - 2 * REPEATS + 10;
     struct logmask m = {.count = 0};
@@ -360,9 +338,8 @@ static void a_match_is_not_mistaken_for_one_4_gib_earlier(void **state)
     logmask_close(&m);
 }
 
-static void each_long_variable_is_hidden(void **state)
+static void each_long_variable_is_hidden(void **)
 {
-    (void)state;
     const char *env =
         "USER=shop\nexport KEY='made-up?~'\nnot a variable\nTWO=\"first-of-two-lines\\nb\"\n";
     expect_one(env, "shop made-up?~.", "shop ***.");
@@ -372,9 +349,8 @@ static void each_long_variable_is_hidden(void **state)
                "*** 1234567");
 }
 
-static void all_variables_of_the_largest_secret_are_hidden(void **state)
+static void all_variables_of_the_largest_secret_are_hidden(void **)
 {
-    (void)state;
     enum { LINE_BYTES = 64, LINES = LOGMASK_VALUE_BYTES_MAX / LINE_BYTES };
     static char env[LOGMASK_VALUE_BYTES_MAX + 1];
     for (int i = 0; i < LINES; i++) {
@@ -385,9 +361,8 @@ static void all_variables_of_the_largest_secret_are_hidden(void **state)
     expect_one(env, last, "***");
 }
 
-static void a_variable_is_hidden_with_all_of_its_first_character(void **state)
+static void a_variable_is_hidden_with_all_of_its_first_character(void **)
 {
-    (void)state;
     expect_one("KEY=\u00A7secrets\n", "a \u00A7secrets \u00A7se \xC2", "a *** \u00A7se \xC2");
 }
 
@@ -405,9 +380,8 @@ static void expect_overwritten(const char *value, const char *in, const char *ex
     logmask_close(&m);
 }
 
-static void an_overwritten_text_keeps_its_size_and_its_encoding(void **state)
+static void an_overwritten_text_keeps_its_size_and_its_encoding(void **)
 {
-    (void)state;
     expect_overwritten("12345678", "[\"12345678\",\"1234567", "[\"********\",\"1234567");
     expect_overwritten("1234\"5678", "\"1234\\\"5678\\\"\"", "\"**********\\\"\"");
     expect_overwritten("12345678\\", "\"12345678\\\\\"", "\"**********\"");
@@ -419,11 +393,10 @@ static void an_overwritten_text_keeps_its_size_and_its_encoding(void **state)
     expect_overwritten("short", "short", "short");
 }
 
-static void the_largest_text_is_overwritten_to_its_end(void **state)
+static void the_largest_text_is_overwritten_to_its_end(void **)
 {
     static uint8_t text[LOGMASK_OVERWRITE_BYTES_MAX];
     struct logmask m = {.count = 0};
-    (void)state;
     memset(text, 'a', sizeof text);
     add(&m, "aaaaaaaa");
     logmask_overwrite(&m, text, sizeof text);

@@ -33,9 +33,8 @@ struct fixture {
 
 static struct fixture f;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     struct errmsg msg = {""};
     memset(&f, 0, sizeof f);
     (void)snprintf(f.folder, sizeof f.folder, "/tmp/skep-logring-XXXXXX");
@@ -49,9 +48,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     logring_close(&f.writer);
     logring_close(&f.writer);
     logring_close(&f.reader);
@@ -97,9 +95,8 @@ static void assert_pattern(uint64_t from)
     }
 }
 
-static void a_reader_follows(void **state)
+static void a_reader_follows(void **)
 {
-    (void)state;
     get(100);
     assert_int_equal(f.out.size, 0);
     put("one ");
@@ -117,9 +114,8 @@ static void a_reader_follows(void **state)
     assert_int_equal(logring_end(&f.reader), 13);
 }
 
-static void what_was_overwritten_is_counted(void **state)
+static void what_was_overwritten_is_counted(void **)
 {
-    (void)state;
     put_pattern(0, 10);
     get(4);
     put_pattern(10, LOGRING_BYTES_MIN);
@@ -130,9 +126,8 @@ static void what_was_overwritten_is_counted(void **state)
     assert_int_equal(f.offset, LOGRING_BYTES_MIN + 10);
 }
 
-static void a_ring_full_to_the_byte_misses_nothing(void **state)
+static void a_ring_full_to_the_byte_misses_nothing(void **)
 {
-    (void)state;
     put_pattern(0, LOGRING_BYTES_MIN);
     get(1 << 20);
     assert_int_equal(f.missed, 0);
@@ -140,9 +135,8 @@ static void a_ring_full_to_the_byte_misses_nothing(void **state)
     assert_pattern(0);
 }
 
-static void a_write_over_the_ring_size_keeps_its_end(void **state)
+static void a_write_over_the_ring_size_keeps_its_end(void **)
 {
-    (void)state;
     put_pattern(0, 3 * LOGRING_BYTES_MIN + 5);
     get(1 << 20);
     assert_int_equal(f.missed, 2 * LOGRING_BYTES_MIN + 5);
@@ -151,9 +145,8 @@ static void a_write_over_the_ring_size_keeps_its_end(void **state)
     assert_int_equal(logring_end(&f.reader), 3 * LOGRING_BYTES_MIN + 5);
 }
 
-static void an_offset_beyond_the_end_is_set_back(void **state)
+static void an_offset_beyond_the_end_is_set_back(void **)
 {
-    (void)state;
     put("abc");
     f.offset = 1000;
     get(100);
@@ -161,9 +154,8 @@ static void an_offset_beyond_the_end_is_set_back(void **state)
     assert_int_equal(f.offset, 3);
 }
 
-static void a_later_writer_goes_on(void **state)
+static void a_later_writer_goes_on(void **)
 {
-    (void)state;
     struct errmsg msg = {""};
     put("before ");
     logring_close(&f.writer);
@@ -174,9 +166,8 @@ static void a_later_writer_goes_on(void **state)
     assert_memory_equal(f.out.data, "before after", 12);
 }
 
-static void another_size_starts_anew(void **state)
+static void another_size_starts_anew(void **)
 {
-    (void)state;
     struct errmsg msg = {""};
     put("before");
     logring_close(&f.writer);
@@ -187,9 +178,8 @@ static void another_size_starts_anew(void **state)
     assert_int_equal(logring_end(&f.reader), 0);
 }
 
-static void sizes_out_of_bounds_are_invalid(void **state)
+static void sizes_out_of_bounds_are_invalid(void **)
 {
-    (void)state;
     static const uint64_t sizes[] = {
         0, 1, 4095, 5000, LOGRING_BYTES_MAX + 1, 2ULL * LOGRING_BYTES_MAX};
     struct logring r = {};
@@ -201,9 +191,8 @@ static void sizes_out_of_bounds_are_invalid(void **state)
     assert_int_not_equal(faccessat(f.folder_fd, "other", F_OK, 0), 0);
 }
 
-static void read_survives_oom_unchanged(void **state)
+static void read_survives_oom_unchanged(void **)
 {
-    (void)state;
     put("abc");
     mem_fault(0, 1);
     struct status s = logring_read(&f.reader, &f.offset, 100, &f.out, &f.missed);
@@ -214,9 +203,8 @@ static void read_survives_oom_unchanged(void **state)
     assert_int_equal(f.out.size, 0);
 }
 
-static void a_file_cut_short_is_an_error_and_no_crash(void **state)
+static void a_file_cut_short_is_an_error_and_no_crash(void **)
 {
-    (void)state;
     put("abc");
     assert_int_equal(truncate(f.path, 64), 0);
     assert_int_equal(logring_read(&f.reader, &f.offset, 100, &f.out, &f.missed).code, STATUS_IO);
@@ -226,9 +214,8 @@ static void a_file_cut_short_is_an_error_and_no_crash(void **state)
     assert_int_equal(f.out.size, 0);
 }
 
-static void a_header_that_lies_is_corrupt(void **state)
+static void a_header_that_lies_is_corrupt(void **)
 {
-    (void)state;
     static const struct {
         size_t field;
         uint64_t value;
@@ -249,9 +236,8 @@ static void a_header_that_lies_is_corrupt(void **state)
     }
 }
 
-static void what_is_no_ring_is_not_opened(void **state)
+static void what_is_no_ring_is_not_opened(void **)
 {
-    (void)state;
     struct logring r = {};
     struct errmsg msg = {""};
     assert_int_equal(logring_open(&r, "/dev/null", &msg).code, STATUS_CORRUPT);
@@ -293,9 +279,8 @@ static bool file_has(const char *text)
     return memmem(data, (size_t)size, text, strlen(text)) != NULL;
 }
 
-static void a_sealed_ring_hides_its_text_from_the_first_byte(void **state)
+static void a_sealed_ring_hides_its_text_from_the_first_byte(void **)
 {
-    (void)state;
     put("secret");
     assert_true(file_has("secret")); /* The search finds what is plain. */
     seal_open();
@@ -308,9 +293,8 @@ static void a_sealed_ring_hides_its_text_from_the_first_byte(void **state)
     }
 }
 
-static void a_sealed_ring_is_read_from_any_offset(void **state)
+static void a_sealed_ring_is_read_from_any_offset(void **)
 {
-    (void)state;
     seal_open();
     put_pattern(0, LOGRING_BYTES_MIN - 100);
     put_pattern(LOGRING_BYTES_MIN - 100, 333);
@@ -328,9 +312,8 @@ static void a_sealed_ring_is_read_from_any_offset(void **state)
     assert_pattern(f.missed);
 }
 
-static void only_its_key_opens_a_sealed_ring(void **state)
+static void only_its_key_opens_a_sealed_ring(void **)
 {
-    (void)state;
     const uint8_t other[LOGRING_KEY_BYTES] = "the key of another ring........";
     seal_ring();
     put("secret");
@@ -346,9 +329,8 @@ static void only_its_key_opens_a_sealed_ring(void **state)
 }
 
 /* No part of the stream covers two texts: what was written in part stays as a gap. */
-static void a_failed_write_leaves_a_gap_in_a_sealed_ring(void **state)
+static void a_failed_write_leaves_a_gap_in_a_sealed_ring(void **)
 {
-    (void)state;
     struct rlimit old;
     seal_open();
     put("before ");
@@ -372,9 +354,8 @@ static void a_failed_write_leaves_a_gap_in_a_sealed_ring(void **state)
     assert_memory_equal(f.out.data, "aft", 3);
 }
 
-static void a_later_writer_goes_on_behind_what_a_dead_one_began(void **state)
+static void a_later_writer_goes_on_behind_what_a_dead_one_began(void **)
 {
-    (void)state;
     struct errmsg msg = {""};
     seal_open();
     put("before ");
@@ -393,9 +374,8 @@ static void a_later_writer_goes_on_behind_what_a_dead_one_began(void **state)
     assert_int_equal(f.missed, 33);
 }
 
-static void another_seal_starts_anew(void **state)
+static void another_seal_starts_anew(void **)
 {
-    (void)state;
     struct errmsg msg = {""};
     struct logring_seal other = seal;
     other.key[0]++;
@@ -412,9 +392,8 @@ static void another_seal_starts_anew(void **state)
     }
 }
 
-static void a_seal_is_a_text_and_back(void **state)
+static void a_seal_is_a_text_and_back(void **)
 {
-    (void)state;
     char text[LOGRING_SEAL_TEXT_BYTES + 1];
     struct logring_seal back;
     logring_seal_format(&seal, text);
@@ -431,9 +410,8 @@ static void a_seal_is_a_text_and_back(void **state)
 
 /* What this build writes, every later one reads: the bytes of a ring with the key and note above,
  * in which stands "golden". */
-static void the_sealed_form_stays(void **state)
+static void the_sealed_form_stays(void **)
 {
-    (void)state;
     static const uint8_t golden[] = {0xbb, 0xa7, 0xbd, 0xaa, 0x30, 0x4c, 0xae, 0x1f,
                                      0xf1, 0x30, 0x1e, 0x3c, 0xcd, 0x4a, 0xd0, 0x86,
                                      0x7e, 0xbb, 0x22, 0xbb, 0xdf, 0xf2};
@@ -474,15 +452,13 @@ static void race(void)
     assert_int_equal(status, 0);
 }
 
-static void a_racing_reader_sees_only_what_was_written(void **state)
+static void a_racing_reader_sees_only_what_was_written(void **)
 {
-    (void)state;
     race();
 }
 
-static void a_racing_reader_of_a_sealed_ring_does_too(void **state)
+static void a_racing_reader_of_a_sealed_ring_does_too(void **)
 {
-    (void)state;
     seal_open();
     race();
 }
@@ -498,9 +474,8 @@ static void put_later(const char *text)
     put(text);
 }
 
-static void what_was_written_has_its_time(void **state)
+static void what_was_written_has_its_time(void **)
 {
-    (void)state;
     struct logring_mark marks[4];
     uint64_t before_ms = clock_unix_ms(clock_real());
     put_later("one ");
@@ -517,9 +492,8 @@ static void what_was_written_has_its_time(void **state)
     assert_int_equal(marks[0].offset, 0);
 }
 
-static void the_last_marks_are_kept(void **state)
+static void the_last_marks_are_kept(void **)
 {
-    (void)state;
     static struct logring_mark marks[LOGRING_MARKS_MAX + 8];
     for (size_t i = 0; i < LOGRING_MARKS_MAX + 3; i++) {
         put_later("x");
@@ -530,9 +504,8 @@ static void the_last_marks_are_kept(void **state)
     assert_int_equal(marks[count - 1].offset, LOGRING_MARKS_MAX + 2);
 }
 
-static void a_later_writer_goes_on_with_the_times(void **state)
+static void a_later_writer_goes_on_with_the_times(void **)
 {
-    (void)state;
     struct logring_mark marks[4];
     struct errmsg msg = {""};
     put_later("one");
@@ -544,9 +517,8 @@ static void a_later_writer_goes_on_with_the_times(void **state)
     assert_int_equal(marks[1].offset, 3);
 }
 
-static void a_log_without_times_is_read(void **state)
+static void a_log_without_times_is_read(void **)
 {
-    (void)state;
     struct logring_mark marks[4];
     struct errmsg msg = {""};
     put("old");

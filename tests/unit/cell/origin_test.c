@@ -23,9 +23,8 @@ static struct {
     struct snapshot_map maps[2];
 } state[2];
 
-int guest_read(const struct guest *g, uint64_t address, void *out, size_t size)
+int guest_read(const struct guest *, uint64_t address, void *out, size_t size)
 {
-    (void)g;
     uint64_t offset = address - SNAPSHOT_STATE_AT;
     if (offset > sizeof state || size > sizeof state - offset) {
         return -EFAULT;
@@ -34,16 +33,14 @@ int guest_read(const struct guest *g, uint64_t address, void *out, size_t size)
     return 0;
 }
 
-int guest_facts_read(const struct guest *g, struct guest_facts *out)
+int guest_facts_read(const struct guest *, struct guest_facts *out)
 {
-    (void)g;
     *out = (struct guest_facts){.inner_process = 1};
     return 0;
 }
 
-static int setup(void **unused)
+static int setup(void **)
 {
-    (void)unused;
     memset(state, 0, sizeof state);
     for (size_t i = 0; i < 2; i++) {
         struct snapshot_header *h = &state[i].header;
@@ -84,9 +81,8 @@ static int leave(struct memory_map maps[MEMORY_MAPS_MAX], int count)
     return origin_leave_files(&g, maps, count);
 }
 
-static void files_are_taken_out(void **unused)
+static void files_are_taken_out(void **)
 {
-    (void)unused;
     struct memory_map maps[MEMORY_MAPS_MAX] = {map(0, 4), map(4, 6), map(6, 8)};
     state[0].maps[0] = row(0, 1, SNAPSHOT_MAP_ANONYMOUS);
     state[0].maps[1] = row(1, 2, 0);
@@ -97,9 +93,8 @@ static void files_are_taken_out(void **unused)
     assert_map(&maps[2], 7, 8);
 }
 
-static void another_program_has_nothing_of_the_snapshot(void **unused)
+static void another_program_has_nothing_of_the_snapshot(void **)
 {
-    (void)unused;
     struct memory_map maps[MEMORY_MAPS_MAX] = {map(0, 4)};
     state[0].maps[0] = row(0, 4, 0);
     state[0].header.magic[0] = 0;
@@ -108,9 +103,8 @@ static void another_program_has_nothing_of_the_snapshot(void **unused)
 }
 
 /* The call that is asked again finds the last one. */
-static void a_map_more_than_there_is_room_for_is_left_out(void **unused)
+static void a_map_more_than_there_is_room_for_is_left_out(void **)
 {
-    (void)unused;
     struct memory_map maps[MEMORY_MAPS_MAX];
     for (uint64_t i = 0; i < MEMORY_MAPS_MAX; i++) {
         maps[i] = map(3 * i, 3 * i + 3);

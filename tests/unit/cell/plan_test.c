@@ -26,9 +26,8 @@ static struct plan_facts facts;
 static struct plan plan;
 static char *args[] = {(char *)(uintptr_t)"/opt/skep/run", NULL};
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     memset(&spec, 0, sizeof spec);
     memset(&facts, 0, sizeof facts);
     memset(mounts, 0, sizeof mounts);
@@ -51,9 +50,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     plan_close(&plan);
     plan_close(&plan);
     return 0;
@@ -87,9 +85,8 @@ static const struct step *step(enum step_kind kind, const char *path)
     return &plan.steps[at(kind, path)];
 }
 
-static void privileges_fall_in_order_after_the_last_mount(void **state)
+static void privileges_fall_in_order_after_the_last_mount(void **)
 {
-    (void)state;
     build();
     static const enum step_kind order[] = {
         STEP_UNSHARE_CGROUP,
@@ -147,9 +144,8 @@ static bool has(enum step_kind kind)
     return false;
 }
 
-static void walls_that_are_not_needed_are_left_out(void **state)
+static void walls_that_are_not_needed_are_left_out(void **)
 {
-    (void)state;
     build();
     assert_true(has(STEP_LANDLOCK) && has(STEP_UNSHARE_CGROUP));
     plan_close(&plan);
@@ -164,9 +160,8 @@ static void walls_that_are_not_needed_are_left_out(void **state)
     assert_false(has(STEP_UNSHARE_CGROUP));
 }
 
-static void what_no_group_limits_a_process_limits(void **state)
+static void what_no_group_limits_a_process_limits(void **)
 {
-    (void)state;
     spec.walls_not_needed = WALL_BIT(CGROUP_PIDS) | WALL_BIT(CGROUP_MEMORY);
     build();
     assert_int_equal(step(STEP_RLIMIT, "nproc")->value, 10);
@@ -175,18 +170,16 @@ static void what_no_group_limits_a_process_limits(void **state)
 }
 
 /* Runtimes reserve far more room in a memory file than there is memory. */
-static void where_a_group_counts_files_have_no_limit(void **state)
+static void where_a_group_counts_files_have_no_limit(void **)
 {
-    (void)state;
     build();
     for (size_t i = 0; i < plan.count; i++) {
         assert_false(plan.steps[i].kind == STEP_RLIMIT && plan.steps[i].resource == RLIMIT_FSIZE);
     }
 }
 
-static void shared_memory_is_half_of_the_memory_or_64_mib(void **state)
+static void shared_memory_is_half_of_the_memory_or_64_mib(void **)
 {
-    (void)state;
     static const uint64_t rows[][3] = {
         {1024, 64, 512}, {1024, 2, 512}, {64, 64, 64}, {64, 8, 32}, {128, 512, 64},
     };
@@ -198,26 +191,23 @@ static void shared_memory_is_half_of_the_memory_or_64_mib(void **state)
 }
 
 /* The sentry tells the program of them. */
-static void the_filter_comes_with_the_limits(void **state)
+static void the_filter_comes_with_the_limits(void **)
 {
-    (void)state;
     build();
     assert_int_equal(step(STEP_FILTER, NULL)->value, 64 << 20);
     assert_int_equal(step(STEP_FILTER, NULL)->cpu_millis, 100);
 }
 
-static void sources_are_opened_before_the_user_changes(void **state)
+static void sources_are_opened_before_the_user_changes(void **)
 {
-    (void)state;
     build();
     for (size_t i = at(STEP_IDENTITY, NULL); i < plan.count; i++) {
         assert_int_not_equal(plan.steps[i].kind, STEP_OPEN_TREE);
     }
 }
 
-static void every_tree_is_attached_once(void **state)
+static void every_tree_is_attached_once(void **)
 {
-    (void)state;
     build();
     unsigned opened[PLAN_TREES_MAX] = {};
     unsigned attached[PLAN_TREES_MAX] = {};
@@ -237,9 +227,8 @@ static void every_tree_is_attached_once(void **state)
     }
 }
 
-static void devices_hold_no_programs_and_folders_no_devices(void **state)
+static void devices_hold_no_programs_and_folders_no_devices(void **)
 {
-    (void)state;
     build();
     for (size_t i = 0; i < plan.count; i++) {
         const struct step *s = &plan.steps[i];
@@ -252,18 +241,16 @@ static void devices_hold_no_programs_and_folders_no_devices(void **state)
     }
 }
 
-static void parents_are_made_before_what_is_mounted_in_them(void **state)
+static void parents_are_made_before_what_is_mounted_in_them(void **)
 {
-    (void)state;
     build();
     assert_true(at(STEP_DIR, "/etc") < at(STEP_ATTACH, "/etc/ld.so.cache"));
     assert_true(at(STEP_DIR, "/opt") < at(STEP_ATTACH, "/opt/skep"));
     assert_true(at(STEP_ATTACH, "/usr") < at(STEP_ATTACH, "/app"));
 }
 
-static void only_optional_entries_may_be_missing(void **state)
+static void only_optional_entries_may_be_missing(void **)
 {
-    (void)state;
     build();
     assert_int_equal(step(STEP_OPEN_TREE, "/etc/ld.so.cache")->flags & STEP_OPTIONAL,
                      STEP_OPTIONAL);
@@ -273,18 +260,16 @@ static void only_optional_entries_may_be_missing(void **state)
     assert_int_equal(step(STEP_OPEN_TREE, "/srv/code")->flags & STEP_OPTIONAL, 0);
 }
 
-static void a_file_mount_gets_a_file_as_its_place(void **state)
+static void a_file_mount_gets_a_file_as_its_place(void **)
 {
-    (void)state;
     facts.mount_is_file[0] = true;
     build();
     assert_int_equal(step(STEP_ATTACH, "/app")->flags & STEP_TARGET_FILE, STEP_TARGET_FILE);
     assert_int_equal(step(STEP_ATTACH, "/opt/skep")->flags & STEP_TARGET_FILE, 0);
 }
 
-static void volumes_are_attached_behind_the_old_root_and_written_on_request(void **state)
+static void volumes_are_attached_behind_the_old_root_and_written_on_request(void **)
 {
-    (void)state;
     mounts[2] = (struct cell_mount){
         .source = "/srv/cache", .target = "/models", .volume = CELL_VOLUME | CELL_VOLUME_WRITE};
     mounts[3] = (struct cell_mount){.source = "/srv/share",
@@ -304,9 +289,8 @@ static void volumes_are_attached_behind_the_old_root_and_written_on_request(void
     assert_int_not_equal(plan.steps[allowed + 1].kind, STEP_LANDLOCK_WRITE);
 }
 
-static void devices_are_bound_where_devices_work(void **state)
+static void devices_are_bound_where_devices_work(void **)
 {
-    (void)state;
     static struct cell_mount nodes[] = {
         {.source = "/dev/null", .target = "/dev/nvidia0"},
         {.source = "/srv/cap", .target = "/dev/nvidia-caps/nvidia-cap1"}};
@@ -321,9 +305,8 @@ static void devices_are_bound_where_devices_work(void **state)
     spec.devices_count = 0;
 }
 
-static void tmp_has_the_size_of_the_spec(void **state)
+static void tmp_has_the_size_of_the_spec(void **)
 {
-    (void)state;
     build();
     assert_string_equal(step(STEP_TMPFS, "/tmp")->text, "size=1048576,nr_inodes=1024,mode=1777");
     spec.tmp_bytes = 1ULL << 40;
@@ -335,9 +318,8 @@ static void tmp_has_the_size_of_the_spec(void **state)
                         "size=67108864,nr_inodes=16384,mode=1777");
 }
 
-static void limits_come_from_the_spec(void **state)
+static void limits_come_from_the_spec(void **)
 {
-    (void)state;
     build();
     assert_int_equal(step(STEP_RLIMIT, "core")->value, 1); /* 0 would feed a pipe */
     assert_int_equal(step(STEP_RLIMIT, "nofile")->value, 65536);
@@ -355,9 +337,8 @@ static void limits_come_from_the_spec(void **state)
     assert_int_equal(step(STEP_RLIMIT, "data")->value, 64 << 20);
 }
 
-static void the_loopback_of_a_namespace_made_ahead_is_left_alone(void **state)
+static void the_loopback_of_a_namespace_made_ahead_is_left_alone(void **)
 {
-    (void)state;
     facts.has_netns = true;
     build();
     for (size_t i = 0; i < plan.count; i++) {
@@ -365,9 +346,8 @@ static void the_loopback_of_a_namespace_made_ahead_is_left_alone(void **state)
     }
 }
 
-static void an_image_brings_its_own_etc(void **state)
+static void an_image_brings_its_own_etc(void **)
 {
-    (void)state;
     build();
     (void)at(STEP_FILE, "/etc/passwd");
     plan_close(&plan);
@@ -378,18 +358,16 @@ static void an_image_brings_its_own_etc(void **state)
     }
 }
 
-static void too_many_entries_are_refused(void **state)
+static void too_many_entries_are_refused(void **)
 {
-    (void)state;
     struct errmsg msg = {""};
     facts.entries_count = PLAN_ENTRIES_MAX + 1;
     assert_int_equal(plan_build(&spec, &facts, &plan, &msg).code, STATUS_LIMIT);
     assert_null(plan.steps);
 }
 
-static void too_deep_targets_are_refused_and_nothing_is_left(void **state)
+static void too_deep_targets_are_refused_and_nothing_is_left(void **)
 {
-    (void)state;
     struct errmsg msg = {""};
     spec.mounts_count = CELL_MOUNTS_MAX;
     for (size_t i = 0; i < CELL_MOUNTS_MAX; i++) {
@@ -404,9 +382,8 @@ static void too_deep_targets_are_refused_and_nothing_is_left(void **state)
     assert_null(plan.text);
 }
 
-static void build_survives_oom(void **state)
+static void build_survives_oom(void **)
 {
-    (void)state;
     struct errmsg msg = {""};
     mem_fault(0, 1);
     struct status s = plan_build(&spec, &facts, &plan, &msg);

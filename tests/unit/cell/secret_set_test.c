@@ -21,9 +21,8 @@ static enum status_code add(struct secret_set *s, const char *name, const char *
         .code;
 }
 
-static void the_largest_set_comes_back(void **state)
+static void the_largest_set_comes_back(void **)
 {
-    (void)state;
     struct secret_set s = {.index = 77}, back;
     struct buffer text = {};
     AUTO_CLOSE int fd = -1;
@@ -46,9 +45,8 @@ static void the_largest_set_comes_back(void **state)
     secret_set_wipe(&text);
 }
 
-static void what_no_file_or_variable_can_be_is_refused(void **state)
+static void what_no_file_or_variable_can_be_is_refused(void **)
 {
-    (void)state;
     struct secret_set s = {.count = 0};
     assert_int_equal(add(&s, "../db", "", bytes_of("a", 1)), STATUS_INVALID);
     assert_int_equal(add(&s, ".new", "", bytes_of("a", 1)), STATUS_INVALID);

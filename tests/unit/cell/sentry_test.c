@@ -19,9 +19,8 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-static void memory_is_read_from_both_kinds_of_groups(void **state)
+static void memory_is_read_from_both_kinds_of_groups(void **)
 {
-    (void)state;
     struct made_memory m;
     made_memory_parse("anon 4096\nfile 20480\nkernel 1024\nshmem 8192\n", &m);
     assert_int_equal(m.held_bytes, 4096 + 8192 + 1024);
@@ -34,9 +33,8 @@ static void memory_is_read_from_both_kinds_of_groups(void **state)
     assert_int_equal(m.held_bytes + m.shared_bytes + m.cached_bytes, 0);
 }
 
-static void a_cell_sees_the_processors_that_it_can_keep_busy(void **state)
+static void a_cell_sees_the_processors_that_it_can_keep_busy(void **)
 {
-    (void)state;
     static const uint32_t rows[][2] = {{0, 1},    {10, 1},   {1000, 1},
                                        {1001, 2}, {8000, 8}, {UINT32_MAX, CPU_SETSIZE}};
     cpu_set_t all;
@@ -47,9 +45,8 @@ static void a_cell_sees_the_processors_that_it_can_keep_busy(void **state)
     }
 }
 
-static void the_cpu_mask_is_as_long_as_the_kernel_s(void **state)
+static void the_cpu_mask_is_as_long_as_the_kernel_s(void **)
 {
-    (void)state;
     static const struct made cell = {.cpus = 3, .mask_bytes = 24};
     uint64_t mask[MADE_MASK_WORDS];
     assert_int_equal(made_mask(&cell, 512, mask), 24);
@@ -59,9 +56,8 @@ static void the_cpu_mask_is_as_long_as_the_kernel_s(void **state)
     assert_true(made_mask_bytes() * 8 >= made_cpus(UINT32_MAX));
 }
 
-static void facts_are_read_from_status(void **state)
+static void facts_are_read_from_status(void **)
 {
-    (void)state;
     struct guest_facts f;
     assert_int_equal(
         guest_facts_parse("Name:\tx\nUmask:\t0027\nState:\tR\nTgid:\t4711\nPid:\t4712\n"
@@ -74,9 +70,8 @@ static void facts_are_read_from_status(void **state)
 }
 
 /* A process chooses its name. */
-static void a_name_cannot_pose_as_a_fact(void **state)
+static void a_name_cannot_pose_as_a_fact(void **)
 {
-    (void)state;
     struct guest_facts f;
     assert_int_equal(guest_facts_parse("Name:\tTgid:\t777\nUmask:\t0022\nTgid:\t1\nNStgid:\t1\n"
                                        "NSpid:\t1\n",
@@ -95,9 +90,8 @@ static void a_name_cannot_pose_as_a_fact(void **state)
     }
 }
 
-static void the_stack_is_read_from_its_call(void **state)
+static void the_stack_is_read_from_its_call(void **)
 {
-    (void)state;
     uint64_t at = 0;
     assert_int_equal(guest_stack_parse("15 0x1 0x2 0x3 0x4 0x5 0x6 0x7ffc01020304 0x40\n", &at), 0);
     assert_int_equal(at, 0x7ffc01020304);
@@ -107,9 +101,8 @@ static void the_stack_is_read_from_its_call(void **state)
     assert_int_equal(at, 0x7ffc01020304);
 }
 
-static void maps_are_read_from_their_lines(void **state)
+static void maps_are_read_from_their_lines(void **)
 {
-    (void)state;
     struct memory_map m;
     assert_true(memory_map_parse(
         "7f1c2a000000-7f1c2a021000 rw-p 00003000 00:01 1034 /memfd:a (deleted)", &m));
@@ -129,9 +122,8 @@ static void maps_are_read_from_their_lines(void **state)
 
 /* In the test's own memory: three pages of a memory file, the middle one anonymous, and a shared
  * one behind them. */
-static void private_maps_of_memory_files_are_found(void **state)
+static void private_maps_of_memory_files_are_found(void **)
 {
-    (void)state;
     const size_t page = (size_t)getpagesize();
     struct stat st;
     int fd = memfd_create("memory", MFD_CLOEXEC);

@@ -40,9 +40,8 @@ static void assert_refused(const char *more, enum status_code code, const char *
     assert_memory_equal(&spec, &before, sizeof spec);
 }
 
-static void a_small_spec_has_defaults(void **state)
+static void a_small_spec_has_defaults(void **)
 {
-    (void)state;
     char text[1024];
     struct cell_spec spec;
     struct errmsg msg;
@@ -91,9 +90,8 @@ static void fill(struct cell_spec *spec, struct cell_mount mounts[2], char **arg
     spec->io_bps = 1 << 20;
 }
 
-static void what_is_written_is_read_back(void **state)
+static void what_is_written_is_read_back(void **)
 {
-    (void)state;
     struct cell_mount mounts[2] = {};
     char *args[] = {(char *)(uintptr_t)"/bin/sh", (char *)(uintptr_t)"\n\t\\ \xc3\xa9"};
     char *env[] = {(char *)(uintptr_t)"KEY=va=lue"};
@@ -132,9 +130,8 @@ static void what_is_written_is_read_back(void **state)
     buffer_close(&json);
 }
 
-static void a_text_that_is_not_utf8_is_refused_by_name(void **state)
+static void a_text_that_is_not_utf8_is_refused_by_name(void **)
 {
-    (void)state;
     struct cell_mount mounts[2] = {};
     char *args[] = {(char *)(uintptr_t)"/bin/sh", (char *)(uintptr_t)"x"};
     char *env[] = {(char *)(uintptr_t)"KEY=\xff\xfe"};
@@ -148,9 +145,8 @@ static void a_text_that_is_not_utf8_is_refused_by_name(void **state)
     buffer_close(&json);
 }
 
-static void every_required_key_is_missed_by_name(void **state)
+static void every_required_key_is_missed_by_name(void **)
 {
-    (void)state;
     static const char *const keys[] = {"instance",   "args",     "memory_bytes",
                                        "cpu_millis", "pids_max", "tmp_bytes"};
     for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
@@ -168,9 +164,8 @@ static void every_required_key_is_missed_by_name(void **state)
     }
 }
 
-static void mistakes_are_named(void **state)
+static void mistakes_are_named(void **)
 {
-    (void)state;
     static const struct {
         const char *more;
         enum status_code code;
@@ -250,9 +245,8 @@ static void mistakes_are_named(void **state)
     }
 }
 
-static void targets_beside_the_cells_own_are_fine(void **state)
+static void targets_beside_the_cells_own_are_fine(void **)
 {
-    (void)state;
     char text[1024];
     struct cell_spec spec;
     struct errmsg msg;
@@ -262,9 +256,8 @@ static void targets_beside_the_cells_own_are_fine(void **state)
     cell_spec_close(&spec);
 }
 
-static void limits_are_reached_and_then_refused(void **state)
+static void limits_are_reached_and_then_refused(void **)
 {
-    (void)state;
     static char more[32768];
     size_t size = (size_t)snprintf(more, sizeof more, ", \"env\": [\"A=0\"");
     for (int i = 1; i < CELL_ENV_MAX; i++) {
@@ -285,9 +278,8 @@ static void limits_are_reached_and_then_refused(void **state)
     assert_string_equal(msg.text, "env: 321 entries, at most 320");
 }
 
-static void a_text_is_bounded(void **state)
+static void a_text_is_bounded(void **)
 {
-    (void)state;
     static char text[16384];
     static char value[CELL_STRING_BYTES_MAX + 1];
     static struct cell_spec spec;
@@ -306,18 +298,16 @@ static void a_text_is_bounded(void **state)
     assert_string_equal(msg.text, "root: 4096 bytes, at most 4095");
 }
 
-static void a_spec_over_its_size_is_refused_unread(void **state)
+static void a_spec_over_its_size_is_refused_unread(void **)
 {
-    (void)state;
     struct cell_spec spec;
     struct errmsg msg = {""};
     struct bytes large = {(const uint8_t *)"{", CELL_SPEC_BYTES_MAX + 1};
     assert_int_equal(cell_spec_decode(large, &spec, &msg).code, STATUS_LIMIT);
 }
 
-static void decode_survives_oom(void **state)
+static void decode_survives_oom(void **)
 {
-    (void)state;
     char text[1024];
     static struct cell_spec spec;
     struct errmsg msg;
@@ -338,9 +328,8 @@ static void decode_survives_oom(void **state)
     assert_true(failures >= 5);
 }
 
-static void an_exit_report_is_read_back(void **state)
+static void an_exit_report_is_read_back(void **)
 {
-    (void)state;
     for (unsigned end = 0; end < CELL_ENDS_COUNT_; end++) {
         struct cell_event event = {.end = end,
                                    .detail = -3,
@@ -369,9 +358,8 @@ static void an_exit_report_is_read_back(void **state)
     }
 }
 
-static void a_wrong_exit_report_is_refused_by_key(void **state)
+static void a_wrong_exit_report_is_refused_by_key(void **)
 {
-    (void)state;
     static const char *const rows[][2] = {
         {"{}", "end: a string"},
         {"{\"end\": \"tired\"}", "end: unknown name"},

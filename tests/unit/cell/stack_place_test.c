@@ -50,9 +50,8 @@ static const char *placed(struct hold_mount *mounts, size_t count)
     return out.text;
 }
 
-static void layers_come_from_the_top_and_parents_first(void **state)
+static void layers_come_from_the_top_and_parents_first(void **)
 {
-    (void)state;
     struct hold_mount mounts[] = {
         {.kind = HOLD_MOUNT_CACHE, .source = "c", .target = "/src/out"},
         {.kind = HOLD_MOUNT_IMAGE,
@@ -66,9 +65,8 @@ static void layers_come_from_the_top_and_parents_first(void **state)
                         "/020> /010> /a>/src /v/c>/src/out");
 }
 
-static void a_bad_mount_is_named(void **state)
+static void a_bad_mount_is_named(void **)
 {
-    (void)state;
     static struct {
         struct hold_mount mount;
         const char *error;

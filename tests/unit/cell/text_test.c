@@ -27,9 +27,8 @@ static const char v1_text[] =
     "38 30 0:35 / /sys/fs/cgroup/pids rw,relatime - cgroup cgroup rw,pids\n"
     "39 30 0:36 / /sys/fs/cgroup/systemd rw,relatime - cgroup cgroup rw,name=systemd\n";
 
-static void v1_mounts_are_found(void **state)
+static void v1_mounts_are_found(void **)
 {
-    (void)state;
     struct cgroup_mounts m;
     cgroup_mounts_parse(v1_text, &m);
     assert_string_equal(m.of[CGROUP_MEMORY].path, "/sys/fs/cgroup/memory");
@@ -40,9 +39,8 @@ static void v1_mounts_are_found(void **state)
     assert_false(m.of[CGROUP_MEMORY].v2);
 }
 
-static void v2_has_what_its_root_names(void **state)
+static void v2_has_what_its_root_names(void **)
 {
-    (void)state;
     struct cgroup_mounts m;
     cgroup_mounts_parse("31 22 0:28 / /sys/fs/cgroup rw - cgroup2 cgroup2 rw,nsdelegate\n", &m);
     assert_string_equal(m.v2, "/sys/fs/cgroup");
@@ -55,9 +53,8 @@ static void v2_has_what_its_root_names(void **state)
     assert_string_equal(m.of[CGROUP_CPUACCT].path, "");
 }
 
-static void in_a_hybrid_v1_comes_first(void **state)
+static void in_a_hybrid_v1_comes_first(void **)
 {
-    (void)state;
     char text[2048];
     struct cgroup_mounts m;
     (void)snprintf(text, sizeof text, "%s40 30 0:37 / /sys/fs/cgroup/unified rw - cgroup2 x rw\n",
@@ -69,9 +66,8 @@ static void in_a_hybrid_v1_comes_first(void **state)
     assert_string_equal(m.v2, "/sys/fs/cgroup/unified");
 }
 
-static void the_own_group_is_the_one_above_init(void **state)
+static void the_own_group_is_the_one_above_init(void **)
 {
-    (void)state;
     char out[CGROUP_MOUNT_BYTES_MAX];
     assert_true(cgroup_own_parse("0::/user.slice/run-1.scope\n", "/sys/fs/cgroup", out));
     assert_string_equal(out, "/sys/fs/cgroup/user.slice/run-1.scope");
@@ -83,9 +79,8 @@ static void the_own_group_is_the_one_above_init(void **state)
     assert_string_equal(out, "/c/my-init");
 }
 
-static void an_own_group_that_is_not_told_or_too_long_is_none(void **state)
+static void an_own_group_that_is_not_told_or_too_long_is_none(void **)
 {
-    (void)state;
     char out[CGROUP_MOUNT_BYTES_MAX];
     char text[CGROUP_MOUNT_BYTES_MAX + 8];
     assert_false(cgroup_own_parse("", "/c", out));
@@ -96,9 +91,8 @@ static void an_own_group_that_is_not_told_or_too_long_is_none(void **state)
     assert_false(cgroup_own_parse(text, "/c", out));
 }
 
-static void functions_go_to_the_sibling_only_if_the_unit_asks(void **state)
+static void functions_go_to_the_sibling_only_if_the_unit_asks(void **)
 {
-    (void)state;
     static const char *const names[] = {"skep-agent.service", "skep-instances.service",
                                         "skep-agent.service/instances-apart"};
     char top[] = "/tmp/skep-cgroup.XXXXXX", paths[3][CGROUP_MOUNT_BYTES_MAX];
@@ -117,17 +111,15 @@ static void functions_go_to_the_sibling_only_if_the_unit_asks(void **state)
     assert_int_equal(rmdir(top), 0);
 }
 
-static void escaped_mount_points_are_read(void **state)
+static void escaped_mount_points_are_read(void **)
 {
-    (void)state;
     struct cgroup_mounts m;
     cgroup_mounts_parse("1 2 0:1 / /a\\040b\\134c rw - cgroup cgroup rw,pids\n", &m);
     assert_string_equal(m.of[CGROUP_PIDS].path, "/a b\\c");
 }
 
-static void odd_mount_lines_are_skipped(void **state)
+static void odd_mount_lines_are_skipped(void **)
 {
-    (void)state;
     struct cgroup_mounts m;
     cgroup_mounts_parse("\n - \nx - cgroup\n1 2 - cgroup cgroup rw,memory\n"
                         "1 2 0:1 / /m rw - cgroup cgroup rw,memory2,xpids\nno newline",
@@ -137,9 +129,8 @@ static void odd_mount_lines_are_skipped(void **state)
     }
 }
 
-static void keyed_values_are_found_by_whole_key(void **state)
+static void keyed_values_are_found_by_whole_key(void **)
 {
-    (void)state;
     uint64_t value = 7;
     const char *text = "low 0\nhigh 0\nmax 12\noom 2\noom_kill 18446744073709551615\nbad x\n";
     assert_true(cell_usage_find(text, "max", &value));
@@ -163,9 +154,8 @@ static void write_file(const char *folder, const char *file, const char *text)
     assert_int_equal(fclose(f), 0);
 }
 
-static void usage_is_read_from_v2_files(void **state)
+static void usage_is_read_from_v2_files(void **)
 {
-    (void)state;
     char folder[] = "/tmp/skep-usage-XXXXXX";
     assert_non_null(mkdtemp(folder));
     struct cgroup_mounts m = {};
@@ -206,9 +196,8 @@ static void usage_is_read_from_v2_files(void **state)
     assert_int_equal(cell_usage_read(&m, path, &usage, &msg).code, STATUS_NOT_FOUND);
 }
 
-static void a_full_page_cache_does_not_explain_a_kill_in_v2(void **state)
+static void a_full_page_cache_does_not_explain_a_kill_in_v2(void **)
 {
-    (void)state;
     static struct cell_spec spec = {.memory_bytes = 8 << 20};
     static struct cgroup g = {.count = 1, .limits.memory_bytes = 8 << 20};
     char folder[] = "/tmp/skep-oom-XXXXXX", text[CELL_MESSAGE_BYTES_MAX];
@@ -231,9 +220,8 @@ static void a_full_page_cache_does_not_explain_a_kill_in_v2(void **state)
     assert_int_equal(rmdir(folder), 0);
 }
 
-static void a_group_without_its_controllers_is_refused(void **state)
+static void a_group_without_its_controllers_is_refused(void **)
 {
-    (void)state;
     static struct cgroup g;
     struct cgroup_mounts m = {};
     struct errmsg msg = {""};
@@ -242,9 +230,8 @@ static void a_group_without_its_controllers_is_refused(void **state)
     assert_int_equal(g.count, 0);
 }
 
-static void a_start_time_is_found_behind_any_name(void **state)
+static void a_start_time_is_found_behind_any_name(void **)
 {
-    (void)state;
     uint64_t ticks = 0;
     const char *tail = " S 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 4711 20 21\n";
     char text[256];
@@ -260,9 +247,8 @@ static void a_start_time_is_found_behind_any_name(void **state)
     assert_true(status_is_ok(process_start_time(getpid(), &ticks)));
 }
 
-static void cell_pid_texts_are_strict(void **state)
+static void cell_pid_texts_are_strict(void **)
 {
-    (void)state;
     static const char *const wrong[] = {"",
                                         "12",
                                         "12 ",
@@ -289,9 +275,8 @@ static void cell_pid_texts_are_strict(void **state)
     assert_int_equal(pid.start_time, 5);
 }
 
-static void a_reused_pid_is_not_mistaken(void **state)
+static void a_reused_pid_is_not_mistaken(void **)
 {
-    (void)state;
     struct cell_pid me = {.pid = getpid()};
     struct errmsg msg = {""};
     int fd = -1;

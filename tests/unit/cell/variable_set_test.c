@@ -32,9 +32,8 @@ static void expect(const char *text, const char *variables, const char *mistake)
     }
 }
 
-static void env_files_are_read(void **state)
+static void env_files_are_read(void **)
 {
-    (void)state;
     expect("# nothing\n", "", NULL);
     expect("A=", "A=|", NULL);
     expect("\xEF\xBB\xBF# keys\r\n\r\nexport A=1\r\n  b.c = two words  # why\r\n",
@@ -46,17 +45,15 @@ static void env_files_are_read(void **state)
     expect("PEM=\"-- a\r\nb=\r\n--\"\r\nC='1\n2'\n", "PEM=-- a\nb=\n--|C=1\n2|", NULL);
 }
 
-static void json_objects_are_read(void **state)
+static void json_objects_are_read(void **)
 {
-    (void)state;
     expect(" { } ", "", NULL);
     expect("{\"A\": \"x\\n\\\"\\/\\u00e9\\ud83d\\ude00\",\n \"PORT\": 5432, \"ON\": true}\n",
            "A=x\n\"/\xC3\xA9\xF0\x9F\x98\x80|PORT=5432|ON=true|", NULL);
 }
 
-static void a_mistake_has_its_line_and_keeps_the_other_variables(void **state)
+static void a_mistake_has_its_line_and_keeps_the_other_variables(void **)
 {
-    (void)state;
     expect("A=1\nhush\nB=2", "A=1|B=2|", "line 2: expected NAME=VALUE");
     expect("A='1\n'\nB=\"hush\nC=3", "A=1\n|C=3|", "line 3: a quote is not closed");
     expect("# keys\rA=1\r\nhush\rB=2", "A=1|B=2|", "line 3: expected NAME=VALUE");
@@ -75,9 +72,8 @@ static void a_mistake_has_its_line_and_keeps_the_other_variables(void **state)
     assert_non_null(strstr(msg.text, "UTF-8"));
 }
 
-static void names_and_their_number_are_bounded(void **state)
+static void names_and_their_number_are_bounded(void **)
 {
-    (void)state;
     static char text[3 * (VARIABLE_SET_MAX + 1) + 1];
     (void)snprintf(text, sizeof text, "%0127d=1", 0);
     expect(text, NULL, NULL);
@@ -100,9 +96,8 @@ static void expect_references(const char *text, const char *names)
     }
 }
 
-static void references_are_named_by_the_variables_that_have_them(void **state)
+static void references_are_named_by_the_variables_that_have_them(void **)
 {
-    (void)state;
     expect_references("A=1\nB=x${A}${A}\nexport C=\"${HOME:-/}\"\nD=$A/bin", "B, C, D");
     expect_references("A=1\nB='${A}'\nC=\"\\${A}\"\nD=$2b$AB\nE=1 # ${A}\nF=${", NULL);
     expect_references("{\"A\": \"${B}\"}", NULL);

@@ -23,9 +23,8 @@ enum { FILE_PAGES = 8 };
 
 static int calls, fails_at; /* fails_at: 0: none */
 
-int64_t detour_call(struct detour *d, long number, const uint64_t a[6])
+int64_t detour_call(struct detour *, long number, const uint64_t a[6])
 {
-    (void)d;
     if (++calls == fails_at) {
         return -ENOMEM;
     }
@@ -33,29 +32,24 @@ int64_t detour_call(struct detour *d, long number, const uint64_t a[6])
     return result == -1 ? -errno : result;
 }
 
-struct answer detour_take(struct sentry *s, const struct call *c, detour_steps *steps,
+struct answer detour_take(struct sentry *, const struct call *, detour_steps *steps,
                           const void *plan)
 {
-    (void)s;
-    (void)c;
     return answer(steps(NULL, plan));
 }
 
 static enum { ANONYMOUS, FILES, OWN } origin;
 
-int origin_leave_files(const struct guest *g, struct memory_map maps[MEMORY_MAPS_MAX], int count)
+int origin_leave_files(const struct guest *, struct memory_map[MEMORY_MAPS_MAX], int count)
 {
-    (void)g;
-    (void)maps;
     return origin == OWN ? -ENOENT : origin == FILES ? 0 : count;
 }
 
 static struct sentry sentry;
 static int memory_fd;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     static uint8_t eights[FILE_PAGES * (64 << 10)]; /* enough for the largest pages */
     const size_t size = FILE_PAGES * PAGE;
     struct stat st;
@@ -119,9 +113,8 @@ static void assert_three(const uint8_t *at)
     }
 }
 
-static void a_failed_remap_leaves_memory_as_it_was(void **state)
+static void a_failed_remap_leaves_memory_as_it_was(void **)
 {
-    (void)state;
     const uint8_t *at = three_maps(PROT_READ | PROT_EXEC);
     /* The first call tries whether there is room behind; these make room elsewhere and move three
      * maps there. */
@@ -137,9 +130,8 @@ static void a_failed_remap_leaves_memory_as_it_was(void **state)
 }
 
 /* So that the program's limits have room for it. */
-static void a_move_copies_nothing(void **state)
+static void a_move_copies_nothing(void **)
 {
-    (void)state;
     const uint8_t *at = three_maps(PROT_NONE);
     int64_t result = ask(at, 3 * PAGE, 4 * PAGE, MREMAP_MAYMOVE).value;
     assert_true(result > 0);
@@ -151,9 +143,8 @@ static void a_move_copies_nothing(void **state)
 }
 
 /* What follows in that file is not there. */
-static void what_was_a_file_does_not_grow(void **state)
+static void what_was_a_file_does_not_grow(void **)
 {
-    (void)state;
     uint8_t *at = fenced(1);
     map_page(at, PROT_READ | PROT_WRITE, MAP_PRIVATE, memory_fd);
     origin = FILES;
@@ -165,9 +156,8 @@ static void what_was_a_file_does_not_grow(void **state)
     assert_pages(at, 1, 8);
 }
 
-static void other_memory_is_left_to_the_kernel(void **state)
+static void other_memory_is_left_to_the_kernel(void **)
 {
-    (void)state;
     const int both = PROT_READ | PROT_WRITE;
     uint8_t *at = fenced(2);
     map_page(at, both, MAP_PRIVATE | MAP_ANONYMOUS, -1);
@@ -180,9 +170,8 @@ static void other_memory_is_left_to_the_kernel(void **state)
 }
 
 /* The kernel may: then what is given back there later would have the file's bytes again. */
-static void the_file_does_not_move_with_other_memory(void **state)
+static void the_file_does_not_move_with_other_memory(void **)
 {
-    (void)state;
     uint8_t *at = fenced(3);
     map_page(at, PROT_READ | PROT_WRITE, MAP_SHARED, memory_fd);
     map_page(at + PAGE, PROT_READ | PROT_WRITE, MAP_PRIVATE, memory_fd);
@@ -193,9 +182,8 @@ static void the_file_does_not_move_with_other_memory(void **state)
     assert_int_equal(calls, 0);
 }
 
-static void a_row_of_maps_grows_up_to_a_limit(void **state)
+static void a_row_of_maps_grows_up_to_a_limit(void **)
 {
-    (void)state;
     enum { MOST = MEMORY_MAPS_MAX };
     uint8_t *at = fenced(MOST + 1);
     for (size_t i = 0; i < MOST + 1; i++) { /* The same page each time: none joins the next. */

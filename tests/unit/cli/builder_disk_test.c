@@ -12,9 +12,8 @@
 
 #define MIB (UINT64_C(1) << 20)
 
-static void a_name_gives_the_kind_and_the_step(void **state)
+static void a_name_gives_the_kind_and_the_step(void **)
 {
-    (void)state;
     assert_int_equal(builder_named("a-m/skep.build"), BUILDER_BUILD);
     assert_int_equal(builder_step_named("a-m/skep.build"), 0);
     assert_int_equal(builder_named("skep.install-gvisor-xl"), BUILDER_INSTALL_GVISOR);
@@ -25,9 +24,8 @@ static void a_name_gives_the_kind_and_the_step(void **state)
     assert_int_equal(builder_named(NULL), BUILDER_NONE);
 }
 
-static void the_steps_end_at_the_largest_disk(void **state)
+static void the_steps_end_at_the_largest_disk(void **)
 {
-    (void)state;
     static const uint64_t mib[][BUILDER_STEPS] = {{1024, 4096, 32768, 262144},
                                                   {1024, 4096, 16384, 32768},
                                                   {1024, 4096, 8192, 8192},
@@ -48,9 +46,8 @@ static void tool_says(const char *text)
     }
 }
 
-static void gigabytes_of_wheels_need_one_rerun(void **state)
+static void gigabytes_of_wheels_need_one_rerun(void **)
 {
-    (void)state;
     assert_int_equal(setenv(BUILDER_DISK_VARIABLE, "34359738368", 1), 0);
     assert_int_equal(setenv("SKEP_FUNCTION", "ml/skep.build", 1), 0);
     tool_says("Downloading a (nanMiB)\nDownloading b (1e99GiB)\nDownloading c (-9GiB)\nDownloading "

@@ -8,9 +8,8 @@
 
 #include "cli/common/cli.h"
 
-static void the_present_cause_comes_before_details_and_past_decisions(void **state)
+static void the_present_cause_comes_before_details_and_past_decisions(void **)
 {
-    (void)state;
     struct pair fields[] = {{.key = "times", .value = "2"},
                             {.key = "times", .value = "1"},
                             {.key = "kind", .value = "share"},

@@ -87,23 +87,16 @@ static void on_message(void *data, struct link *l, struct bytes payload)
     arena_close(&a);
 }
 
-static void on_open(void *data, struct link *l)
+static void on_open(void *, struct link *)
 {
-    (void)data;
-    (void)l;
 }
 
-static void on_close(void *data, struct link *l, struct status why, const char *reason)
+static void on_close(void *, struct link *, struct status, const char *)
 {
-    (void)data;
-    (void)l;
-    (void)why;
-    (void)reason;
 }
 
-static void on_hub_closed(void *data)
+static void on_hub_closed(void *)
 {
-    (void)data;
 }
 
 static void on_ends(uv_async_t *async)
@@ -146,11 +139,10 @@ static void write_file(const char *name, const char *text, char path[128])
     assert_int_equal(chmod(path, 0600), 0);
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
     char ca_path[128], cert_path[128], key_path[128];
     struct errmsg msg = {.text = ""};
-    (void)state;
     (void)snprintf(folder, sizeof folder, "/tmp/skep-client-test-XXXXXX");
     assert_non_null(mkdtemp(folder));
     test_ca_open(&ca, "the CA of a test");
@@ -189,10 +181,9 @@ static void scheduler_stop(void)
     assert_int_equal(uv_loop_close(&scheduler.loop), 0);
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
     static const char *const names[] = {"ca", "cert", "key"};
-    (void)state;
     client_close(client);
     for (size_t i = 0; i < 3; i++) {
         char path[128];
@@ -248,9 +239,8 @@ static enum deed close_twice(unsigned n, const struct message *m, struct message
     return n <= 2 ? DEED_CLOSE : DEED_ANSWER;
 }
 
-static void a_spawn_with_a_key_is_sent_again_when_the_connection_is_lost(void **state)
+static void a_spawn_with_a_key_is_sent_again_when_the_connection_is_lost(void **)
 {
-    (void)state;
     enum status_code answered;
     struct errmsg msg = {.text = ""};
     scheduler_run(close_twice);
@@ -262,9 +252,8 @@ static void a_spawn_with_a_key_is_sent_again_when_the_connection_is_lost(void **
     assert_string_equal(scheduler.keys[2], "k1");
 }
 
-static void a_spawn_without_a_key_is_not(void **state)
+static void a_spawn_without_a_key_is_not(void **)
 {
-    (void)state;
     enum status_code answered;
     struct errmsg msg = {.text = ""};
     scheduler_run(close_twice);
@@ -282,9 +271,8 @@ static enum deed answer_all(unsigned n, const struct message *m, struct message 
     return DEED_ANSWER;
 }
 
-static void nothing_is_sent_into_a_connection_that_closed_between_requests(void **state)
+static void nothing_is_sent_into_a_connection_that_closed_between_requests(void **)
 {
-    (void)state;
     enum status_code answered;
     struct errmsg msg = {.text = ""};
     scheduler_run(answer_all);
@@ -301,9 +289,8 @@ static enum deed passing(unsigned n, const struct message *m, struct message *an
     return DEED_ANSWER;
 }
 
-static void passing_answers_are_waited_out(void **state)
+static void passing_answers_are_waited_out(void **)
 {
-    (void)state;
     enum status_code answered;
     struct errmsg msg = {.text = ""};
     scheduler_run(passing);
@@ -321,9 +308,8 @@ static enum deed full(unsigned n, const struct message *m, struct message *answe
     return DEED_ANSWER;
 }
 
-static void when_the_time_is_up_the_last_answer_is_told(void **state)
+static void when_the_time_is_up_the_last_answer_is_told(void **)
 {
-    (void)state;
     enum status_code answered;
     struct errmsg msg = {.text = ""};
     scheduler_run(full);
@@ -341,9 +327,8 @@ static enum deed final_limit(unsigned n, const struct message *m, struct message
     return DEED_ANSWER;
 }
 
-static void a_limit_without_a_time_is_final(void **state)
+static void a_limit_without_a_time_is_final(void **)
 {
-    (void)state;
     enum status_code answered;
     struct errmsg msg = {.text = ""};
     scheduler_run(final_limit);
@@ -361,9 +346,8 @@ static enum deed leaderless(unsigned n, const struct message *m, struct message 
     return DEED_ANSWER;
 }
 
-static void an_election_is_waited_for(void **state)
+static void an_election_is_waited_for(void **)
 {
-    (void)state;
     enum status_code answered;
     struct errmsg msg = {.text = ""};
     scheduler_run(leaderless);
@@ -374,9 +358,8 @@ static void an_election_is_waited_for(void **state)
     assert_int_equal(scheduler.asked, 3);
 }
 
-static void a_scheduler_of_another_version_is_not_asked(void **state)
+static void a_scheduler_of_another_version_is_not_asked(void **)
 {
-    (void)state;
     enum status_code answered;
     struct errmsg msg = {.text = ""};
     scheduler.newer = VERSION_LATEST;
@@ -388,9 +371,8 @@ static void a_scheduler_of_another_version_is_not_asked(void **state)
     assert_int_equal(scheduler.asked, 0);
 }
 
-static void a_scheduler_before_the_oldest_release_is_refused_with_both_ways(void **state)
+static void a_scheduler_before_the_oldest_release_is_refused_with_both_ways(void **)
 {
-    (void)state;
     enum status_code answered;
     struct errmsg msg = {.text = ""};
     scheduler.is_old = true;
@@ -405,16 +387,14 @@ static void a_scheduler_before_the_oldest_release_is_refused_with_both_ways(void
     assert_int_equal(scheduler.asked, 0);
 }
 
-static enum deed close_always(unsigned n, const struct message *m, struct message *answer)
+static enum deed close_always(unsigned n, const struct message *m, struct message *)
 {
-    (void)answer;
     key_note(n, m);
     return DEED_CLOSE;
 }
 
-static void a_spawn_that_was_sent_and_never_answered_is_unknown(void **state)
+static void a_spawn_that_was_sent_and_never_answered_is_unknown(void **)
 {
-    (void)state;
     enum status_code answered;
     struct errmsg msg = {.text = ""};
     scheduler_run(close_always);
@@ -432,9 +412,8 @@ static enum deed mute(unsigned n, const struct message *m, struct message *answe
     return n == 1 ? DEED_ANSWER : DEED_NOTHING;
 }
 
-static void a_request_whose_time_is_up_under_way_is_unknown(void **state)
+static void a_request_whose_time_is_up_under_way_is_unknown(void **)
 {
-    (void)state;
     enum status_code answered;
     struct errmsg msg = {.text = ""};
     scheduler_run(mute);
@@ -454,9 +433,8 @@ static enum deed close_then_have(unsigned n, const struct message *m, struct mes
     return n == 1 ? DEED_CLOSE : DEED_ANSWER;
 }
 
-static void a_payload_is_put_again_when_the_connection_is_lost(void **state)
+static void a_payload_is_put_again_when_the_connection_is_lost(void **)
 {
-    (void)state;
     struct arena a = {};
     struct message answer;
     struct errmsg msg = {.text = ""};
@@ -499,11 +477,10 @@ static enum client_fill batch_fill(void *data, uint32_t place, struct message *m
     return CLIENT_FILLED;
 }
 
-static void batch_done(void *data, uint32_t place, const struct message *answer, uint64_t took_us)
+static void batch_done(void *data, uint32_t place, const struct message *answer, uint64_t)
 {
     struct batch *b = data;
     const char *text, *leader;
-    (void)took_us;
     enum status_code code = client_answer_status(answer, &text, &leader).code;
     assert_false(b->seen[b->number[place]]);
     b->seen[b->number[place]] = true;
@@ -524,18 +501,16 @@ static struct status run_batch(struct batch *b, uint32_t give_up_ms, struct errm
     return client_load_run(client, &load, msg);
 }
 
-static enum deed stormy(unsigned n, const struct message *m, struct message *answer)
+static enum deed stormy(unsigned n, const struct message *, struct message *answer)
 {
     static const enum status_code codes[] = {STATUS_OK, STATUS_LIMIT, STATUS_NOT_LEADER,
                                              STATUS_UNKNOWN};
-    (void)m;
     answer_spawn(answer, n < 60 ? codes[n % 4] : STATUS_OK, 1);
     return n % 23 == 0 && n < 100 ? DEED_CLOSE : DEED_ANSWER;
 }
 
-static void each_of_a_batch_ends_once_whatever_happens(void **state)
+static void each_of_a_batch_ends_once_whatever_happens(void **)
 {
-    (void)state;
     struct batch b = {.made = 0};
     struct errmsg msg = {.text = ""};
     scheduler_run(stormy);
@@ -546,9 +521,8 @@ static void each_of_a_batch_ends_once_whatever_happens(void **state)
     assert_int_equal(b.failed, 0);
 }
 
-static void a_batch_that_is_not_repeated_counts_what_is_lost(void **state)
+static void a_batch_that_is_not_repeated_counts_what_is_lost(void **)
 {
-    (void)state;
     struct batch b = {.made = 0};
     struct errmsg msg = {.text = ""};
     scheduler_run(stormy);
@@ -559,16 +533,13 @@ static void a_batch_that_is_not_repeated_counts_what_is_lost(void **state)
     assert_true(b.failed > 0);
 }
 
-static enum deed silent(unsigned n, const struct message *m, struct message *answer)
+static enum deed silent(unsigned n, const struct message *, struct message *)
 {
-    (void)m;
-    (void)answer;
     return n > 3 ? DEED_NOTHING : DEED_CLOSE;
 }
 
-static void requests_of_a_batch_grow_old_and_end(void **state)
+static void requests_of_a_batch_grow_old_and_end(void **)
 {
-    (void)state;
     struct batch b = {.made = MANY - OUTSTANDING};
     struct errmsg msg = {.text = ""};
     scheduler_run(silent);
@@ -580,16 +551,14 @@ static void requests_of_a_batch_grow_old_and_end(void **state)
     assert_int_equal(b.code, STATUS_UNKNOWN);
 }
 
-static enum deed die_soon(unsigned n, const struct message *m, struct message *answer)
+static enum deed die_soon(unsigned n, const struct message *, struct message *answer)
 {
-    (void)m;
     answer_spawn(answer, STATUS_OK, 0);
     return n < 20 ? DEED_ANSWER : n == 20 ? DEED_DIE : DEED_NOTHING;
 }
 
-static void a_batch_ends_when_nobody_is_left(void **state)
+static void a_batch_ends_when_nobody_is_left(void **)
 {
-    (void)state;
     struct batch b = {.stops = true};
     struct errmsg msg = {.text = ""};
     scheduler.dies = true;

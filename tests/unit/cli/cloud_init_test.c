@@ -30,9 +30,8 @@ static bool script_has(const struct cloud_init *c, const char *text)
     return has;
 }
 
-static void the_script_installs_the_build_from_the_signed_repository(void **state)
+static void the_script_installs_the_build_from_the_signed_repository(void **)
 {
-    (void)state;
     assert_true(script_has(&(struct cloud_init){.token = "t", .allow_faults = "net.cut"},
                            "--allow-faults net.cut' >"));
     assert_true(script_has(&good, program_build_tools));
@@ -44,9 +43,8 @@ static void the_script_installs_the_build_from_the_signed_repository(void **stat
     assert_true(script_has(&good, " skep=0.1.0+2 skep-agent=0.1.0+2;"));
 }
 
-static void without_a_repository_the_script_only_joins(void **state)
+static void without_a_repository_the_script_only_joins(void **)
 {
-    (void)state;
     const struct cloud_init plain = {.token = good.token, .build = good.build};
     assert_false(script_has(&plain, "apt"));
     assert_true(script_has(&plain, "install -m 0600 /dev/null /etc/skep/join.token.new\n"
@@ -54,18 +52,16 @@ static void without_a_repository_the_script_only_joins(void **state)
     assert_true(script_has(&plain, "systemctl start --no-block skep-join.service\n"));
 }
 
-static void a_machine_takes_the_archive_of_its_architecture(void **state)
+static void a_machine_takes_the_archive_of_its_architecture(void **)
 {
-    (void)state;
     const struct cloud_init directory = {
         .token = good.token, .build = good.build, .archive_url = "https://example.com/"};
     assert_true(script_has(
         &directory, "url='https://example.com/skep-0.1.0%2B2-linux-'\"$(uname -m)\"'.tar.gz'\n"));
 }
 
-static void what_the_shell_would_interpret_is_refused(void **state)
+static void what_the_shell_would_interpret_is_refused(void **)
 {
-    (void)state;
     struct cloud_init bad[] = {good, good, good, good, good, good, good};
     bad[0].token = "a'b";
     bad[1].apt_url = "https://example.com/a b";
@@ -98,9 +94,8 @@ static void expect_key(const char *content, const char *expected)
     buffer_close(&b);
 }
 
-static void only_a_public_key_is_read(void **state)
+static void only_a_public_key_is_read(void **)
 {
-    (void)state;
     expect_key(KEY, KEY);
     expect_key("\x98\x33\x04", KEY);
     expect_key("\x94\x58\x04", NULL);

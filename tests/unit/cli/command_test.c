@@ -23,16 +23,14 @@ enum { OUTPUT_BYTES = 64 << 10, ARGS_MAX = 12, RUN_MS_MAX = 30000 };
 static char folder[64];
 static char out_text[OUTPUT_BYTES], error_text[OUTPUT_BYTES];
 
-static int make_folder(void **state)
+static int make_folder(void **)
 {
-    (void)state;
     (void)snprintf(folder, sizeof folder, "/tmp/skep-command-test-XXXXXX");
     return mkdtemp(folder) == NULL ? -1 : 0;
 }
 
-static int remove_folder(void **state)
+static int remove_folder(void **)
 {
-    (void)state;
     char path[128];
     (void)snprintf(path, sizeof path, "%s/contexts.yaml", folder);
     (void)unlink(path);
@@ -121,17 +119,15 @@ static void one_line(const char *part)
     assert_true(end != NULL && end[1] == '\0');
 }
 
-static void without_words_it_explains_itself_and_fails(void **state)
+static void without_words_it_explains_itself_and_fails(void **)
 {
-    (void)state;
     assert_int_equal(run(NULL), CLI_USAGE);
     holds(error_text, "skep deploy DIR");
     assert_string_equal(out_text, "");
 }
 
-static void help_lists_commands_groups_and_the_exit_codes(void **state)
+static void help_lists_commands_groups_and_the_exit_codes(void **)
 {
-    (void)state;
     const char *const words[] = {"--help", "-h", "help"};
     for (size_t i = 0; i < 3; i++) {
         assert_int_equal(run(words[i], NULL), CLI_DONE);
@@ -142,9 +138,8 @@ static void help_lists_commands_groups_and_the_exit_codes(void **state)
     }
 }
 
-static void help_of_a_verb_lists_its_options_only(void **state)
+static void help_of_a_verb_lists_its_options_only(void **)
 {
-    (void)state;
     assert_int_equal(run("call", "--help", NULL), CLI_DONE);
     holds(out_text, "--timeout");
     holds(out_text, "NAME [-]");
@@ -159,9 +154,8 @@ static void help_of_a_verb_lists_its_options_only(void **state)
     holds(out_text, "skep node drain");
 }
 
-static void the_version_is_one_line(void **state)
+static void the_version_is_one_line(void **)
 {
-    (void)state;
     assert_int_equal(run("version", NULL), CLI_DONE);
     assert_memory_equal(out_text, "skep " SKEP_VERSION, strlen("skep " SKEP_VERSION));
     assert_ptr_equal(strchr(out_text, '\n'), out_text + strlen(out_text) - 1);
@@ -170,9 +164,8 @@ static void the_version_is_one_line(void **state)
     holds(out_text, "\"build\": \"" SKEP_VERSION);
 }
 
-static void a_number_is_a_whole_one_in_its_range(void **state)
+static void a_number_is_a_whole_one_in_its_range(void **)
 {
-    (void)state;
     static const char *const rows[][4] = {
         {"deploy", "--check-index", "", "--check-index: \"\" is not a whole number"},
         {"deploy", "--check-index", "-1", "--check-index: \"-1\" is not a whole number"},
@@ -191,9 +184,8 @@ static void a_number_is_a_whole_one_in_its_range(void **state)
     }
 }
 
-static void an_unknown_verb_is_usage(void **state)
+static void an_unknown_verb_is_usage(void **)
 {
-    (void)state;
     assert_int_equal(run("fly", NULL), CLI_USAGE);
     one_line("no such command: fly; see skep --help");
     assert_int_equal(run("node", NULL), CLI_USAGE);
@@ -203,9 +195,8 @@ static void an_unknown_verb_is_usage(void **state)
     one_line("no such command: node fly; see skep node --help");
 }
 
-static void a_slip_is_told_what_was_meant(void **state)
+static void a_slip_is_told_what_was_meant(void **)
 {
-    (void)state;
     assert_int_equal(run("depoly", "x", NULL), CLI_USAGE);
     one_line("no such command: depoly; did you mean skep deploy?");
     assert_int_equal(run("node", "lsit", NULL), CLI_USAGE);
@@ -224,9 +215,8 @@ static void a_slip_is_told_what_was_meant(void **state)
     holds(out_text, "Everyday commands");
 }
 
-static void options_may_stand_before_the_verb(void **state)
+static void options_may_stand_before_the_verb(void **)
 {
-    (void)state;
     assert_int_equal(run("-o", "json", "context", "list", NULL), CLI_DONE);
     assert_string_equal(out_text, "[]\n");
     assert_int_equal(run("context", "--output=json", "list", NULL), CLI_DONE);
@@ -235,9 +225,8 @@ static void options_may_stand_before_the_verb(void **state)
     one_line("-o needs a command");
 }
 
-static void help_of_a_noun_lists_its_verbs(void **state)
+static void help_of_a_noun_lists_its_verbs(void **)
 {
-    (void)state;
     const char *const words[][2] = {{"node", "--help"}, {"help", "node"}, {"-h", "node"}};
     for (size_t i = 0; i < 3; i++) {
         assert_int_equal(run(words[i][0], words[i][1], NULL), CLI_DONE);
@@ -248,9 +237,8 @@ static void help_of_a_noun_lists_its_verbs(void **state)
     holds(out_text, "--deadline");
 }
 
-static void what_cannot_be_written_is_told(void **state)
+static void what_cannot_be_written_is_told(void **)
 {
-    (void)state;
     const char *const verbs[] = {"version", "--help", "completion bash", "call --help"};
     for (size_t i = 0; i < sizeof verbs / sizeof verbs[0]; i++) {
         char line[256];
@@ -263,9 +251,8 @@ static void what_cannot_be_written_is_told(void **state)
     one_line("standard output: bad file descriptor");
 }
 
-static void man_pages_are_made_of_the_same_rows(void **state)
+static void man_pages_are_made_of_the_same_rows(void **)
 {
-    (void)state;
     char line[512];
     (void)snprintf(line, sizeof line,
                    "mkdir %s/man && " SKEP_PROGRAM " manual %s/man && cat %s/man/skep.1 "
@@ -280,9 +267,8 @@ static void man_pages_are_made_of_the_same_rows(void **state)
     one_line("/nowhere/skep.1: No such file or directory");
 }
 
-static void an_unknown_option_is_usage(void **state)
+static void an_unknown_option_is_usage(void **)
 {
-    (void)state;
     assert_int_equal(run("ps", "--fly", NULL), CLI_USAGE);
     one_line("--fly: unknown option; see skep ps --help");
     assert_int_equal(run("node", "drain", "n1", "--fly", NULL), CLI_USAGE);
@@ -291,9 +277,8 @@ static void an_unknown_option_is_usage(void **state)
     one_line("--check-index: unknown option");
 }
 
-static void a_bad_option_value_is_usage(void **state)
+static void a_bad_option_value_is_usage(void **)
 {
-    (void)state;
     assert_int_equal(run("ps", "-o", "xml", NULL), CLI_USAGE);
     one_line("-o xml: not table or json");
     assert_int_equal(run("deploy", "/nowhere", "--check-index", "many", NULL), CLI_USAGE);
@@ -304,9 +289,8 @@ static void a_bad_option_value_is_usage(void **state)
     one_line("-o");
 }
 
-static void too_few_or_too_many_words_are_usage(void **state)
+static void too_few_or_too_many_words_are_usage(void **)
 {
-    (void)state;
     assert_int_equal(run("call", NULL), CLI_USAGE);
     one_line("usage: skep call NAME [-]");
     assert_int_equal(run("node", "show", NULL), CLI_USAGE);
@@ -317,25 +301,22 @@ static void too_few_or_too_many_words_are_usage(void **state)
     one_line("usage: skep node list; see --help");
 }
 
-static void two_payloads_are_usage(void **state)
+static void two_payloads_are_usage(void **)
 {
-    (void)state;
     assert_int_equal(run("call", "f", "--data", "x", "--file", "y", NULL), CLI_USAGE);
     one_line("give one of --data, --file and -");
     assert_int_equal(run("call", "f", "payload", NULL), CLI_USAGE);
     one_line("unexpected \"payload\"");
 }
 
-static void a_payload_file_that_is_not_there_fails(void **state)
+static void a_payload_file_that_is_not_there_fails(void **)
 {
-    (void)state;
     assert_int_equal(run("call", "f", "--file", "/nowhere/at/all", NULL), CLI_FAILED);
     one_line("/nowhere/at/all: No such file or directory");
 }
 
-static void without_a_cluster_it_says_how_to_get_one(void **state)
+static void without_a_cluster_it_says_how_to_get_one(void **)
 {
-    (void)state;
     assert_int_equal(run("ps", NULL), CLI_UNREACHABLE);
     one_line("no cluster is configured; start one with skep dev --detach");
     assert_int_equal(run("call", "f", NULL), CLI_UNREACHABLE);
@@ -348,9 +329,8 @@ static void without_a_cluster_it_says_how_to_get_one(void **state)
     one_line("no cluster is configured");
 }
 
-static void destructive_verbs_want_yes_without_a_terminal(void **state)
+static void destructive_verbs_want_yes_without_a_terminal(void **)
 {
-    (void)state;
     assert_int_equal(run("function", "delete", "f", NULL), CLI_USAGE);
     one_line("this cannot be undone: give --yes");
     assert_int_equal(run("node", "remove", "n1", NULL), CLI_USAGE);
@@ -359,9 +339,8 @@ static void destructive_verbs_want_yes_without_a_terminal(void **state)
     one_line("this cannot be undone: give --yes");
 }
 
-static void an_empty_list_of_contexts_is_listed(void **state)
+static void an_empty_list_of_contexts_is_listed(void **)
 {
-    (void)state;
     assert_int_equal(run("context", "list", NULL), CLI_DONE);
     assert_string_equal(out_text, "name  scheduler  current\n");
     assert_string_equal(error_text, "");
@@ -370,18 +349,16 @@ static void an_empty_list_of_contexts_is_listed(void **state)
     assert_string_equal(out_text, "[]\n");
 }
 
-static void a_context_that_is_not_known_fails(void **state)
+static void a_context_that_is_not_known_fails(void **)
 {
-    (void)state;
     assert_int_equal(run("context", "use", "none", NULL), CLI_FAILED);
     one_line("none");
     assert_int_equal(run("context", "remove", "none", NULL), CLI_FAILED);
     one_line("no context is named none");
 }
 
-static void a_broken_contexts_file_is_named(void **state)
+static void a_broken_contexts_file_is_named(void **)
 {
-    (void)state;
     char path[128];
     (void)snprintf(path, sizeof path, "%s/contexts.yaml", folder);
     FILE *f = fopen(path, "we");
@@ -424,9 +401,8 @@ static void contexts_write(const char *const *contexts)
 }
 
 /* skep logout connects to nothing here: it refuses, and names the context. */
-static void a_context_is_found_by_its_cluster(void **state)
+static void a_context_is_found_by_its_cluster(void **)
 {
-    (void)state;
     static const struct {
         const char *contexts[7];
         const char *says;
@@ -453,9 +429,8 @@ static void a_context_is_found_by_its_cluster(void **state)
     assert_int_equal(run_program("/usr/bin/find", folder, "-mindepth", "1", "-delete", NULL), 0);
 }
 
-static void required_options_are_asked_for(void **state)
+static void required_options_are_asked_for(void **)
 {
-    (void)state;
     assert_int_equal(run("cluster", "add", "s2", NULL), CLI_USAGE);
     one_line("--address HOST:PORT is required");
 }

@@ -31,24 +31,21 @@ static void put(const char *path, const char *text)
     assert_int_equal(fclose(f), 0);
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     (void)snprintf(folder, sizeof folder, "/tmp/skep-dev-walls-XXXXXX");
     return mkdtemp(folder) == NULL ? -1 : 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     char command[128];
     (void)snprintf(command, sizeof command, "rm -r %s", folder);
     return system(command);
 }
 
-static void missing_walls_are_read_with_the_first_reason(void **state)
+static void missing_walls_are_read_with_the_first_reason(void **)
 {
-    (void)state;
     struct dev_walls w;
     dev_walls_read(
         "user_namespace     up\n"
@@ -64,9 +61,8 @@ static void missing_walls_are_read_with_the_first_reason(void **state)
     assert_string_equal(w.why, "Operation not permitted");
 }
 
-static void a_table_without_gaps_is_whole(void **state)
+static void a_table_without_gaps_is_whole(void **)
 {
-    (void)state;
     struct dev_walls w;
     dev_walls_read("user_namespace     up\nlandlock missing", &w);
     assert_int_equal(w.missing, WALL_BIT(LANDLOCK));
@@ -75,9 +71,8 @@ static void a_table_without_gaps_is_whole(void **state)
     assert_int_equal(w.missing, 0);
 }
 
-static void a_program_that_says_nothing_is_told(void **state)
+static void a_program_that_says_nothing_is_told(void **)
 {
-    (void)state;
     struct dev_walls w;
     struct errmsg msg = {.text = ""};
     assert_int_equal(dev_walls_find("/bin/true", &w, &msg).code, STATUS_IO);
@@ -85,9 +80,8 @@ static void a_program_that_says_nothing_is_told(void **state)
     assert_int_equal(dev_walls_find("/nowhere", &w, &msg).code, STATUS_NOT_FOUND);
 }
 
-static void what_is_weaker_is_one_line(void **state)
+static void what_is_weaker_is_one_line(void **)
 {
-    (void)state;
     char text[DEV_WALLS_TEXT_BYTES];
     dev_walls_weaker(WALLS_CGROUP, folder, text);
     assert_string_equal(
@@ -103,9 +97,8 @@ static void what_is_weaker_is_one_line(void **state)
     assert_string_equal(text, "");
 }
 
-static void systemd_is_named_where_it_hands_groups_over(void **state)
+static void systemd_is_named_where_it_hands_groups_over(void **)
 {
-    (void)state;
     char text[DEV_WALLS_TEXT_BYTES];
     char path[128];
     (void)snprintf(path, sizeof path, "user.slice/user-%u.slice/user@%u.service/cgroup.controllers",
@@ -119,9 +112,8 @@ static void systemd_is_named_where_it_hands_groups_over(void **state)
     assert_non_null(strstr(text, "cgroup_namespace, landlock"));
 }
 
-static void the_setting_that_forbids_cells_is_named_with_its_cure(void **state)
+static void the_setting_that_forbids_cells_is_named_with_its_cure(void **)
 {
-    (void)state;
     const struct dev_walls w = {.needed = WALL_BIT(USER_NAMESPACE),
                                 .why = "Operation not permitted"};
     char text[DEV_WALLS_TEXT_BYTES];
@@ -140,9 +132,8 @@ static void the_setting_that_forbids_cells_is_named_with_its_cure(void **state)
     assert_non_null(strstr(text, "sudo sysctl -w user.max_user_namespaces=10000"));
 }
 
-static void without_such_a_setting_the_kernels_answer_is_told(void **state)
+static void without_such_a_setting_the_kernels_answer_is_told(void **)
 {
-    (void)state;
     const struct dev_walls w = {.needed = WALL_BIT(USER_NAMESPACE),
                                 .why = "Operation not permitted"};
     char text[DEV_WALLS_TEXT_BYTES];

@@ -24,9 +24,8 @@ static char directory[64];
 static struct bundle bundle;
 static struct errmsg msg;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     (void)snprintf(directory, sizeof directory, "/tmp/skep-evidence.XXXXXX");
     bundle = (struct bundle){.directory = directory,
                              .cluster = "prod",
@@ -35,9 +34,8 @@ static int setup(void **state)
     return mkdtemp(directory) == NULL;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     bundle_close(&bundle);
     return !status_is_ok(package_remove(directory, NULL));
 }
@@ -90,9 +88,8 @@ static void record(unsigned number, unsigned day, const char *action)
     OK(bundle_put_records(&bundle, bytes_of(line, (size_t)size), &msg));
 }
 
-static void controls_name_every_source_and_nothing_else(void **state)
+static void controls_name_every_source_and_nothing_else(void **)
 {
-    (void)state;
     uint64_t used = 0;
     assert_true(evidence_sources_count < 64);
     for (size_t i = 0; i < evidence_controls_count; i++) {
@@ -105,9 +102,8 @@ static void controls_name_every_source_and_nothing_else(void **state)
     assert_int_equal(used, (UINT64_C(1) << evidence_sources_count) - 1);
 }
 
-static void records_go_by_action_and_period(void **state)
+static void records_go_by_action_and_period(void **)
 {
-    (void)state;
     OK(bundle_open(&bundle, &msg));
     record(1, 9, "key.rotate");
     record(2, 10, "key.rotate");
@@ -122,9 +118,8 @@ static void records_go_by_action_and_period(void **state)
     assert_string_equal(gap_of(EVIDENCE_AUDIT_FILE), "");
 }
 
-static void days_without_a_summary_and_an_expired_log_are_gaps(void **state)
+static void days_without_a_summary_and_an_expired_log_are_gaps(void **)
 {
-    (void)state;
     OK(bundle_open(&bundle, &msg));
     for (unsigned day = 12; day <= 15; day++) {
         record(2 * day, day, "alert.summary");
@@ -137,9 +132,8 @@ static void days_without_a_summary_and_an_expired_log_are_gaps(void **state)
     assert_non_null(strstr(gap_of(EVIDENCE_AUDIT_FILE), "older records have expired"));
 }
 
-static void bad_answers_and_failed_queries_reach_the_index(void **state)
+static void bad_answers_and_failed_queries_reach_the_index(void **)
 {
-    (void)state;
     struct pair mode = {.key = "access_mode", .value = "off"};
     struct record row = {.fields = &mode, .fields_count = 1};
     OK(bundle_open(&bundle, &msg));
@@ -161,9 +155,8 @@ static void expect_corrupt(const char *text)
     assert_non_null(strstr(msg.text, text));
 }
 
-static void no_byte_of_the_checksums_can_change(void **state)
+static void no_byte_of_the_checksums_can_change(void **)
 {
-    (void)state;
     struct checksums sums;
     file_write("a", "1");
     file_write("b", "");
@@ -181,9 +174,8 @@ static void no_byte_of_the_checksums_can_change(void **state)
     }
 }
 
-static void each_difference_is_named(void **state)
+static void each_difference_is_named(void **)
 {
-    (void)state;
     struct checksums sums;
     file_write("a", "1");
     OK(checksums_write(directory, NULL, &sums, &msg));
@@ -202,9 +194,8 @@ static void each_difference_is_named(void **state)
     expect_corrupt("/pipe: is not a file");
 }
 
-static void the_files_are_limited(void **state)
+static void the_files_are_limited(void **)
 {
-    (void)state;
     struct checksums sums;
     char name[16];
     for (int i = 0; i < CHECKSUMS_FILES_MAX; i++) {

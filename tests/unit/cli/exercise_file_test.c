@@ -17,9 +17,8 @@
 static struct exercise e;
 static struct errmsg msg;
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     exercise_close(&e);
     e = (struct exercise){.steps_count = 0};
     return 0;
@@ -39,9 +38,8 @@ static void shipped_load(const char *name)
     assert_true(status_is_ok(exercise_load(&e, path, &msg)));
 }
 
-static void values_are_read_with_their_units(void **state)
+static void values_are_read_with_their_units(void **)
 {
-    (void)state;
     assert_true(parses(HEAD "- {fault: net.slow, on: [leader, node:n1], for: 1m, delay: 50ms,\n"
                             "   from: [agents, node:n2]}\n"
                             "- {wait: healthy}\n"
@@ -57,7 +55,7 @@ static void values_are_read_with_their_units(void **state)
     assert_int_equal(e.steps[2].line, 8);
 }
 
-static void a_mistake_gets_its_line_and_cause(void **state)
+static void a_mistake_gets_its_line_and_cause(void **)
 {
     static const char *const cases[][3] = {
         {"", "f:1:", "empty"},
@@ -87,7 +85,6 @@ static void a_mistake_gets_its_line_and_cause(void **state)
         {"exercise: a\nsteps:\n" KILL, "f:1:", "needs criteria"},
         {"exercise: a\ncriteria: {lost: 0}\nsteps:\n" KILL, "f:2:", "without load.spawns"},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         if (parses(cases[i][0]) || strncmp(msg.text, cases[i][1], strlen(cases[i][1])) != 0 ||
             strstr(msg.text, cases[i][2]) == NULL) {
@@ -96,11 +93,10 @@ static void a_mistake_gets_its_line_and_cause(void **state)
     }
 }
 
-static void steps_are_bounded(void **state)
+static void steps_are_bounded(void **)
 {
     char text[4096] = HEAD KILL;
     size_t used = strlen(text);
-    (void)state;
     for (int steps = 2; steps <= EXERCISE_STEPS_MAX + 1; steps++) {
         used += (size_t)snprintf(text + used, sizeof text - used, "- {wait: healthy}\n");
         assert_int_equal(parses(text), steps <= EXERCISE_STEPS_MAX);
@@ -123,11 +119,10 @@ static void each_shipped_file_parses_and_has_its_name(void **state)
     globfree(&files);
 }
 
-static void a_named_function_replaces_the_load(void **state)
+static void a_named_function_replaces_the_load(void **)
 {
     char function[] = "default/greet", share[] = "50%", scale[] = "0.1";
     const struct options o = {.function = function, .share = share, .scale = scale};
-    (void)state;
     shipped_load("function-fails");
     const uint64_t hold_ms = e.steps[0].hold_ms;
     assert_true(status_is_ok(exercise_adjust(&e, &o, &msg)));
@@ -138,11 +133,10 @@ static void a_named_function_replaces_the_load(void **state)
     assert_true(e.criteria[CRITERION_DEAD].set);
 }
 
-static void in_qualifies_the_plain_names_of_except(void **state)
+static void in_qualifies_the_plain_names_of_except(void **)
 {
     char names[] = "cart,lab/task,default/greet", in[] = "shop";
     const struct options o = {.except = names, .in = in};
-    (void)state;
     shipped_load("leader-killed");
     assert_true(status_is_ok(exercise_adjust(&e, &o, &msg)));
     assert_int_equal(e.excepted_count, 3);
@@ -151,13 +145,12 @@ static void in_qualifies_the_plain_names_of_except(void **state)
     assert_string_equal(e.excepted[2], "greet");
 }
 
-static void an_option_without_an_effect_is_refused(void **state)
+static void an_option_without_an_effect_is_refused(void **)
 {
     char word[] = "b", share[] = "5%", scale[] = "2";
     const struct options each[] = {{.node = word},   {.zone = word}, {.share = share},
                                    {.scale = scale}, {.in = word},   {.host = word},
                                    {.gateway = word}};
-    (void)state;
     shipped_load("leader-killed");
     for (size_t i = 0; i < sizeof each / sizeof each[0]; i++) {
         assert_int_equal(exercise_adjust(&e, &each[i], &msg).code, STATUS_INVALID);

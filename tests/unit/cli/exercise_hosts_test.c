@@ -29,9 +29,8 @@ static struct errmsg msg;
 static struct view v;
 static struct view_node nodes[COUNT];
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     trial_close(&t);
     exercise_close(&e);
     t = (struct trial){.exercise = NULL};
@@ -88,9 +87,8 @@ static void holding_add(const char *machine, const char *kind)
     hosts_holding_add(&t, &(struct record){fields, 4});
 }
 
-static void a_host_is_the_daemons_of_a_machine(void **state)
+static void a_host_is_the_daemons_of_a_machine(void **)
 {
-    (void)state;
     cluster_make("{fault: host.lost, on: 'host:ga', for: 5s}", "https://10.0.0.2:8443");
     assert_string_equal(resolved(), "scheduler/s1, agent/n1, gateway/ga");
     cluster_make("{fault: process.kill, on: {host: n3, gateway: ga}}", "https://10.0.0.2:8443");
@@ -101,9 +99,8 @@ static void a_host_is_the_daemons_of_a_machine(void **state)
     assert_string_equal(resolved(), "f:3: no connected scheduler, node or gateway is named box");
 }
 
-static void names_group_the_daemons_that_name_no_machine(void **state)
+static void names_group_the_daemons_that_name_no_machine(void **)
 {
-    (void)state;
     trial_init(&t, &e);
     hosts_add(&t, "agent/box", "");
     hosts_add(&t, "agent/far", "");
@@ -115,9 +112,8 @@ static void names_group_the_daemons_that_name_no_machine(void **state)
     assert_string_equal(hosts_find(&t, "far"), "far");
 }
 
-static void numbers_group_the_daemons_of_skep_dev(void **state)
+static void numbers_group_the_daemons_of_skep_dev(void **)
 {
-    (void)state;
     trial_init(&t, &e);
     t.cluster = "dev";
     const char *const targets[] = {"scheduler/s1", "agent/n1", "agent/n11", "gateway/w1"};
@@ -130,9 +126,8 @@ static void numbers_group_the_daemons_of_skep_dev(void **state)
     assert_string_equal(hosts_find(&t, "n11"), "n11");
 }
 
-static void the_choice_follows_the_url_of_invitations(void **state)
+static void the_choice_follows_the_url_of_invitations(void **)
 {
-    (void)state;
     cluster_make(GATEWAY_LOST, "https://10.0.0.2:8443");
     assert_string_equal(resolved(), "gateway/gb");
     cluster_make(HOST_LOST, "https://10.0.0.2:8443");
@@ -141,9 +136,8 @@ static void the_choice_follows_the_url_of_invitations(void **state)
     assert_string_equal(resolved(), "scheduler/s1, agent/n1, gateway/ga");
 }
 
-static void a_host_with_the_only_copy_of_data_is_chosen_and_refused(void **state)
+static void a_host_with_the_only_copy_of_data_is_chosen_and_refused(void **)
 {
-    (void)state;
     cluster_make(HOST_LOST, "https://10.0.0.2:8443");
     holding_add("s3", "backups");
     holding_add("n3", "gpus");
@@ -154,9 +148,8 @@ static void a_host_with_the_only_copy_of_data_is_chosen_and_refused(void **state
     assert_int_equal(t.notes_count, 1);
 }
 
-static void the_last_gateway_is_never_lost(void **state)
+static void the_last_gateway_is_never_lost(void **)
 {
-    (void)state;
     cluster_make(GATEWAY_LOST, "https://10.0.0.1:8443");
     holding_add("s1", "shared_volumes");
     (void)resolved();
@@ -180,9 +173,8 @@ static bool took_effect(void)
     return t.steps[0].took_effect;
 }
 
-static void every_daemon_of_the_host_must_be_seen_away(void **state)
+static void every_daemon_of_the_host_must_be_seen_away(void **)
 {
-    (void)state;
     cluster_make(HOST_LOST, "https://10.0.0.1:8443");
     (void)resolved();
     v.schedulers[0].connected = false;
@@ -193,9 +185,8 @@ static void every_daemon_of_the_host_must_be_seen_away(void **state)
     assert_true(took_effect());
 }
 
-static void only_a_lost_host_ends_sandboxes(void **state)
+static void only_a_lost_host_ends_sandboxes(void **)
 {
-    (void)state;
     cluster_make(HOST_LOST, "https://10.0.0.1:8443");
     (void)resolved();
     assert_true(sandboxes_step_endangers(&t.steps[0], &v, "n1"));
@@ -205,9 +196,8 @@ static void only_a_lost_host_ends_sandboxes(void **state)
     assert_false(sandboxes_step_endangers(&t.steps[0], &v, "n1"));
 }
 
-static void a_check_is_hit_if_its_url_can_lead_to_the_gateway(void **state)
+static void a_check_is_hit_if_its_url_can_lead_to_the_gateway(void **)
 {
-    (void)state;
     cluster_make(GATEWAY_LOST, "https://10.0.0.1:8443");
     (void)resolved();
     assert_int_equal(urls_command_steps(&t, "curl 'https://10.0.0.1:8501/a'"), 1);
@@ -229,9 +219,8 @@ static const struct subject *judged(const char *step, const char *url, uint64_t 
     return s;
 }
 
-static void a_url_that_was_not_served_gets_its_remedy(void **state)
+static void a_url_that_was_not_served_gets_its_remedy(void **)
 {
-    (void)state;
     const struct subject *s = judged(HOST_LOST, "https://10.0.0.1:8443", 11);
     assert_int_equal(subject_verdict(s), VERDICT_FAILED);
     assert_non_null(strstr(s->remedy, "only to the gateway ga; give browsers one name"));
@@ -241,9 +230,8 @@ static void a_url_that_was_not_served_gets_its_remedy(void **state)
     assert_null(s->remedy);
 }
 
-static void a_proxy_on_the_lost_host_proves_nothing(void **state)
+static void a_proxy_on_the_lost_host_proves_nothing(void **)
 {
-    (void)state;
     assert_non_null(strstr(subject_doubt(judged(HOST_LOST, "https://10.0.0.2", 0)), "its proxy"));
     assert_int_equal(subject_verdict(judged(GATEWAY_LOST, "https://10.0.0.2", 0)), VERDICT_PASSED);
 }

@@ -26,9 +26,8 @@ static struct errmsg msg;
 static struct view plan, now;
 static struct view_node plan_nodes[COUNT], nodes[COUNT];
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     trial_close(&t);
     exercise_close(&e);
     e = (struct exercise){.steps_count = 0};
@@ -95,9 +94,8 @@ static bool took_effect(struct traffic traffic)
 
 static const struct traffic calm = {.before = {5000, 20000}, .during = {6000, 30000}};
 
-static void selectors_choose_their_targets(void **state)
+static void selectors_choose_their_targets(void **)
 {
-    (void)state;
     plan_ok("{fault: node.lost, on: {nodes: 10%}, for: 5s},"
             "{fault: zone.lost, on: {label: {zone: a}, scheduler: s3}, for: 5s},"
             "{fault: process.kill, on: [follower, leader]}");
@@ -125,9 +123,8 @@ static struct status aimed(const char *steps, char *function, bool is_checked)
     return s;
 }
 
-static void a_fault_aims_at_the_named_function_then_the_checked_then_traffic(void **state)
+static void a_fault_aims_at_the_named_function_then_the_checked_then_traffic(void **)
 {
-    (void)state;
     static char model[] = "model", web[] = "web";
     static const struct {
         const char *on;
@@ -157,9 +154,8 @@ static bool names(const char *command, const char *function, const char *url)
     return aims_command_names(command, function, &(struct record){&field, 1});
 }
 
-static void a_command_names_a_function_at_any_gateway(void **state)
+static void a_command_names_a_function_at_any_gateway(void **)
 {
-    (void)state;
     struct pair fields[] = {{.key = "url", .value = "https://box:8501/"},
                             {.key = "hosts", .value = "shop.fn.test,www.test"},
                             {.key = "port", .value = "8501"}};
@@ -173,9 +169,8 @@ static void a_command_names_a_function_at_any_gateway(void **state)
     assert_false(aims_command_names("curl https://a.www.test/", "shop", &row));
 }
 
-static void a_command_names_a_function_by_a_word_or_its_host(void **state)
+static void a_command_names_a_function_by_a_word_or_its_host(void **)
 {
-    (void)state;
     assert_true(names("skep call model --data 1", "model", ""));
     assert_true(names("skep call 'lab/model'", "lab/model", ""));
     assert_true(names("curl https://box:8501/a", "shop", "https://box:8501/"));
@@ -185,9 +180,8 @@ static void a_command_names_a_function_by_a_word_or_its_host(void **state)
     assert_false(names("curl https://a.shop.test", "shop", "https://shop.test/"));
 }
 
-static void steps_without_a_wait_add_up(void **state)
+static void steps_without_a_wait_add_up(void **)
 {
-    (void)state;
     plan_ok("{fault: process.kill, on: follower}, {fault: process.kill, on: leader}");
     assert_int_equal(targets_voters_left(&t, &plan), 1);
     plan_ok(
@@ -197,7 +191,7 @@ static void steps_without_a_wait_add_up(void **state)
     assert_int_equal(targets_spare_left(&t, &plan), SHARE_WHOLE / 4);
 }
 
-static void a_target_that_confirms_and_does_nothing_is_no_evidence(void **state)
+static void a_target_that_confirms_and_does_nothing_is_no_evidence(void **)
 {
     static const char *const steps[] = {
         "{fault: process.kill, on: leader}",
@@ -215,16 +209,14 @@ static void a_target_that_confirms_and_does_nothing_is_no_evidence(void **state)
         "{fault: calls.fail, on: probe, share: 50%, for: 5s}",
         "{fault: calls.slow, on: probe, share: 50%, delay: 100ms, for: 5s}",
     };
-    (void)state;
     for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
         plan_ok(steps[i]);
         assert_false(took_effect(calm));
     }
 }
 
-static void a_killed_leader_needs_another_term(void **state)
+static void a_killed_leader_needs_another_term(void **)
 {
-    (void)state;
     plan_ok("{fault: process.kill, on: leader}");
     now.schedulers[0].answered = false;
     assert_false(took_effect(calm));
@@ -233,18 +225,16 @@ static void a_killed_leader_needs_another_term(void **state)
     assert_true(took_effect(calm));
 }
 
-static void a_lost_quorum_shows_as_a_missing_leader(void **state)
+static void a_lost_quorum_shows_as_a_missing_leader(void **)
 {
-    (void)state;
     plan_ok("{fault: net.cut, on: schedulers, for: 5s}");
     assert_false(took_effect(calm));
     now.leader = (struct name){""};
     assert_true(took_effect(calm));
 }
 
-static void every_node_of_a_zone_must_be_out_of_service(void **state)
+static void every_node_of_a_zone_must_be_out_of_service(void **)
 {
-    (void)state;
     plan_ok("{fault: zone.lost, on: {label: {zone: a}}, for: 5s}");
     nodes[1].state = VIEW_LOST;
     assert_false(took_effect(calm));
@@ -255,9 +245,8 @@ static void every_node_of_a_zone_must_be_out_of_service(void **state)
     assert_true(took_effect(calm));
 }
 
-static void a_slow_disk_shows_in_the_latency_or_in_the_log(void **state)
+static void a_slow_disk_shows_in_the_latency_or_in_the_log(void **)
 {
-    (void)state;
     plan_ok("{fault: disk.slow, on: follower, delay: 100ms, for: 5s}");
     assert_true(took_effect((struct traffic){.before = {5000, 9000}, .during = {90000, 99000}}));
     assert_false(took_effect((struct traffic){.before = {5000, 9000}, .during = {6000, 99000}}));
@@ -265,9 +254,8 @@ static void a_slow_disk_shows_in_the_latency_or_in_the_log(void **state)
     assert_true(took_effect(calm));
 }
 
-static void only_damage_beyond_the_targets_aborts(void **state)
+static void only_damage_beyond_the_targets_aborts(void **)
 {
-    (void)state;
     plan_ok("{fault: node.lost, on: node:n1, for: 5s}");
     struct observer w = {.trial = &t, .plan = &plan, .view = now};
     assert_true(observer_is_healthy(&w));
@@ -282,9 +270,8 @@ static void only_damage_beyond_the_targets_aborts(void **state)
     assert_non_null(strstr(t.why, "n2"));
 }
 
-static void too_many_leaders_abort(void **state)
+static void too_many_leaders_abort(void **)
 {
-    (void)state;
     plan_ok("{fault: process.kill, on: leader}");
     struct observer w = {.trial = &t, .plan = &plan, .view = now};
     w.view.term += 2;
@@ -295,9 +282,8 @@ static void too_many_leaders_abort(void **state)
     assert_int_equal(t.verdict, VERDICT_ABORTED);
 }
 
-static void a_conductor_that_is_cut_off_measures_nothing(void **state)
+static void a_conductor_that_is_cut_off_measures_nothing(void **)
 {
-    (void)state;
     plan_ok("{fault: process.kill, on: leader}");
     struct observer w = {.trial = &t, .plan = &plan};
     observer_judge(&w, 0);
@@ -305,9 +291,8 @@ static void a_conductor_that_is_cut_off_measures_nothing(void **state)
     assert_int_equal(t.verdict, VERDICT_NOT_MEASURED);
 }
 
-static void a_guard_that_fails_after_the_plan_holds_the_fault_back(void **state)
+static void a_guard_that_fails_after_the_plan_holds_the_fault_back(void **)
 {
-    (void)state;
     plan_ok("{fault: process.kill, on: leader}");
     struct observer w = {.trial = &t, .plan = &plan, .view = now};
     assert_null(observer_obstacle(&w, 0));
@@ -323,9 +308,8 @@ static void a_guard_that_fails_after_the_plan_holds_the_fault_back(void **state)
     assert_null(observer_obstacle(&w, 0));
 }
 
-static void a_target_that_is_already_away_gets_no_fault(void **state)
+static void a_target_that_is_already_away_gets_no_fault(void **)
 {
-    (void)state;
     plan_ok("{fault: process.kill, on: [follower, node:n1]}");
     struct observer w = {.trial = &t, .plan = &plan, .view = now};
     nodes[0].state = VIEW_LOST;
@@ -356,9 +340,8 @@ static const char *targets_chosen_again(void)
     return targets_of(0);
 }
 
-static void the_choice_avoids_nodes_and_zones_with_sandboxes(void **state)
+static void the_choice_avoids_nodes_and_zones_with_sandboxes(void **)
 {
-    (void)state;
     plan_ok("{fault: node.lost, on: {nodes: 1}, for: 5s}");
     sandbox_open("v1", "desk", "n2");
     assert_string_equal(targets_chosen_again(), "agent/n1");
@@ -379,9 +362,8 @@ static void the_choice_avoids_nodes_and_zones_with_sandboxes(void **state)
     t.instances = NULL;
 }
 
-static void the_guard_refuses_each_fault_that_can_end_a_sandbox(void **state)
+static void the_guard_refuses_each_fault_that_can_end_a_sandbox(void **)
 {
-    (void)state;
     static const struct {
         const char *step;
         bool refused;
@@ -422,9 +404,8 @@ static void the_guard_refuses_each_fault_that_can_end_a_sandbox(void **state)
     assert_true(sandboxes_step_endangers(&t.steps[0], &plan, "n2"));
 }
 
-static void the_sandboxes_of_a_check_do_not_hold_the_fault_back(void **state)
+static void the_sandboxes_of_a_check_do_not_hold_the_fault_back(void **)
 {
-    (void)state;
     plan_ok("{fault: node.lost, on: 'node:n2', for: 5s}");
     assert_true(status_is_ok(exercise_check_add(&e, "a", "skep exec desk -- true", &msg)));
     assert_false(sandbox_open("own-before-the-plan", "desk", "n1")->is_excepted);
@@ -436,9 +417,8 @@ static void the_sandboxes_of_a_check_do_not_hold_the_fault_back(void **state)
     assert_non_null(strstr(sandboxes_obstacle(&t, &plan, 0), "can end 2 sandboxes on n2"));
 }
 
-static void the_unknown_fate_of_an_excepted_sandbox_decides_nothing(void **state)
+static void the_unknown_fate_of_an_excepted_sandbox_decides_nothing(void **)
 {
-    (void)state;
     plan_ok("{fault: node.lost, on: 'node:n2', for: 5s}");
     sandbox_open("v1", "desk", "n2")->is_excepted = true;
     sandboxes_hit(&t, &plan, 0);
@@ -448,9 +428,8 @@ static void the_unknown_fate_of_an_excepted_sandbox_decides_nothing(void **state
     assert_int_equal(t.verdict, VERDICT_NONE);
 }
 
-static void except_lets_the_sandboxes_of_a_function_or_one_sandbox_end(void **state)
+static void except_lets_the_sandboxes_of_a_function_or_one_sandbox_end(void **)
 {
-    (void)state;
     static char names[] = "desk,v-00000000000000000000000001", in[] = "lab";
     plan_ok("{fault: node.lost, on: 'node:n2', for: 5s}");
     assert_true(
@@ -464,9 +443,8 @@ static void except_lets_the_sandboxes_of_a_function_or_one_sandbox_end(void **st
     assert_false(t.guards[1].ok);
 }
 
-static void a_sandbox_that_opens_after_the_plan_holds_the_fault_back(void **state)
+static void a_sandbox_that_opens_after_the_plan_holds_the_fault_back(void **)
 {
-    (void)state;
     plan_ok("{fault: node.lost, on: 'node:n2', for: 5s}");
     struct observer w = {.trial = &t, .plan = &plan, .view = now};
     assert_null(observer_obstacle(&w, 0));
@@ -492,9 +470,8 @@ static void judged(const char *node, bool is_excepted, enum status_code code)
     verdict_judge(&t);
 }
 
-static void a_sandbox_that_ends_fails_the_run_unless_it_was_excepted(void **state)
+static void a_sandbox_that_ends_fails_the_run_unless_it_was_excepted(void **)
 {
-    (void)state;
     judged("n1", false, STATUS_CANCELED);
     assert_int_equal(t.verdict, VERDICT_PASSED);
     assert_string_equal(t.why, "");

@@ -27,9 +27,8 @@ static struct trial t;
 static struct user_functions u;
 static struct errmsg msg;
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     trial_close(&t);
     exercise_close(&e);
     e = (struct exercise){.steps_count = 0};
@@ -135,9 +134,8 @@ static bool serves_at(uint64_t end_s, uint64_t from_s, uint64_t to_s)
     return serves;
 }
 
-static void requests_that_hang_until_the_fault_ends_were_not_served(void **state)
+static void requests_that_hang_until_the_fault_ends_were_not_served(void **)
 {
-    (void)state;
     assert_true(serves_at(20, 0, 0));
     assert_true(serves_at(20, 5, 19));
     assert_false(serves_at(20, 5, 20));
@@ -189,9 +187,8 @@ static const struct subject *fault_ends(void)
     return &t.subjects[strcmp(t.subjects[0].name, "model") != 0];
 }
 
-static void a_function_that_only_the_end_of_the_fault_helps_does_not_pass(void **state)
+static void a_function_that_only_the_end_of_the_fault_helps_does_not_pass(void **)
 {
-    (void)state;
     fault_begins(LOST("{nodes: 1}"), "1");
     assert_true(user_functions_may_recover(&u, &t, 0));
     second_passes("3", "1", "1000");
@@ -215,9 +212,8 @@ static void a_function_that_only_the_end_of_the_fault_helps_does_not_pass(void *
     assert_int_equal(verdict_of_platform(&t), VERDICT_NOT_MEASURED);
 }
 
-static void a_function_on_another_node_proves_nothing(void **state)
+static void a_function_on_another_node_proves_nothing(void **)
 {
-    (void)state;
     fault_begins(LOST("{nodes: 1}"), "0");
     second_passes("4", "0", "0");
     assert_int_equal(subject_verdict(fault_ends()), VERDICT_NOT_MEASURED);
@@ -230,18 +226,16 @@ static void a_function_on_another_node_proves_nothing(void **state)
     assert_string_equal(t.why, "the function model: no fault hit it");
 }
 
-static void a_drain_hits_a_function_only_once_it_has_left(void **state)
+static void a_drain_hits_a_function_only_once_it_has_left(void **)
 {
-    (void)state;
     fault_begins(LOST("{nodes: 1}"), "1");
     e.steps[0].fault = STEP_NODE_DRAIN;
     second_passes("4", "1", "0");
     assert_string_equal(subject_doubt(fault_ends()), "it still ran on a drained node");
 }
 
-static void a_function_is_unseen_without_a_quorum(void **state)
+static void a_function_is_unseen_without_a_quorum(void **)
 {
-    (void)state;
     fault_begins("exercise: a\nload: {calls: 5/s}\ncriteria: {rto: 1m}\n"
                  "steps: [{fault: net.cut, on: schedulers, for: 20s}]\n",
                  "0");
@@ -268,17 +262,15 @@ static uint64_t unseen_with(const char *unrouted, const char *gateways_watch)
     return t.subjects[0].unseen_us;
 }
 
-static void the_gateways_watch_a_function_whose_calls_they_all_route(void **state)
+static void the_gateways_watch_a_function_whose_calls_they_all_route(void **)
 {
-    (void)state;
     assert_int_equal(unseen_with("0", "true"), 0);
     assert_int_equal(unseen_with("1", "true"), 4 * SECOND_US);
     assert_int_equal(unseen_with("0", "false"), 4 * SECOND_US);
 }
 
-static void a_check_is_hit_only_with_all_functions_that_it_may_call(void **state)
+static void a_check_is_hit_only_with_all_functions_that_it_may_call(void **)
 {
-    (void)state;
     const char *spared;
     fault_begins(LOST("{nodes: 1}"), "1");
     assert_int_equal(user_functions_hit_check(&u, &t, 0, &spared), 0);
@@ -308,9 +300,8 @@ static const char *verdict_with_check(const char *text, const char *callee, bool
     return workload_verdict_name(&t);
 }
 
-static void a_check_counts_only_for_the_functions_that_it_names(void **state)
+static void a_check_counts_only_for_the_functions_that_it_names(void **)
 {
-    (void)state;
     const char *const aimed = LOST("'function:model'"), *const any = LOST("{nodes: 1}");
     assert_string_equal(verdict_with_check(aimed, "model", false), "passed");
     assert_string_equal(verdict_with_check(aimed, "other", false), "not measured");
@@ -319,9 +310,8 @@ static void a_check_counts_only_for_the_functions_that_it_names(void **state)
     assert_string_equal(verdict_with_check(any, NULL, true), "passed (platform only)");
 }
 
-static void another_command_is_another_check(void **state)
+static void another_command_is_another_check(void **)
 {
-    (void)state;
     begin(LIMITS);
     struct subject s = {.kind = SUBJECT_CHECK, .name = "check-1", .detail = "./buy.sh"};
     const char *key = subject_key(&t, &s);
@@ -332,9 +322,8 @@ static void another_command_is_another_check(void **state)
     assert_string_equal(subject_key(&t, &s), "check buy");
 }
 
-static void errors_within_the_limit_do_not_count_later(void **state)
+static void errors_within_the_limit_do_not_count_later(void **)
 {
-    (void)state;
     begin(LIMITS);
     t.during_us = trial_now_us(&t);
     tell("pay", "0", "80", "0");
@@ -346,9 +335,8 @@ static void errors_within_the_limit_do_not_count_later(void **state)
     assert_string_equal(t.why, "abort.user_errors: 50% of the calls of pay fail");
 }
 
-static void the_worst_function_decides_and_not_the_sum(void **state)
+static void the_worst_function_decides_and_not_the_sum(void **)
 {
-    (void)state;
     begin(LIMITS);
     t.during_us = SECOND_US;
     tell("busy", "100000", "0", "0");
@@ -367,9 +355,8 @@ static void the_worst_function_decides_and_not_the_sum(void **state)
     assert_int_equal(t.verdict, VERDICT_FAILED);
 }
 
-static void an_excused_function_is_listed_and_not_judged(void **state)
+static void an_excused_function_is_listed_and_not_judged(void **)
 {
-    (void)state;
     begin(LIMITS);
     char excepted[] = "x,default/pay";
     assert_true(status_is_ok(exercise_adjust(&e, &(struct options){.except = excepted}, &msg)));
@@ -385,9 +372,8 @@ static void an_excused_function_is_listed_and_not_judged(void **state)
     assert_string_equal(t.subjects[1].excuse, "excused by --except");
 }
 
-static void the_counters_of_a_new_leader_add_to_the_earlier_ones(void **state)
+static void the_counters_of_a_new_leader_add_to_the_earlier_ones(void **)
 {
-    (void)state;
     begin(LIMITS);
     u.term = 1;
     tell("pay", "5", "0", "0");
@@ -404,9 +390,8 @@ static void the_counters_of_a_new_leader_add_to_the_earlier_ones(void **state)
     assert_false(workload_is_platform_only(&t));
 }
 
-static void a_checks_recovery_is_within_an_interval_of_the_outage(void **state)
+static void a_checks_recovery_is_within_an_interval_of_the_outage(void **)
 {
-    (void)state;
     for (uint64_t from_us = 10 * SECOND_US; from_us < 11 * SECOND_US; from_us += 70000) {
         for (uint64_t outage_us = 0; outage_us < 9 * SECOND_US; outage_us += 830000) {
             struct samples all = {};
@@ -425,9 +410,8 @@ static void a_checks_recovery_is_within_an_interval_of_the_outage(void **state)
     }
 }
 
-static void a_check_that_fails_or_hangs_fails_the_guard(void **state)
+static void a_check_that_fails_or_hangs_fails_the_guard(void **)
 {
-    (void)state;
     static const char *const cases[][2] = {
         {LIMITS "checks: {a: {run: ['true']}, b: {run: 'echo no >&2; exit 3'}}",
          "b: exit code 3: no"},
@@ -444,9 +428,8 @@ static void a_check_that_fails_or_hangs_fails_the_guard(void **state)
     }
 }
 
-static void a_mistake_in_a_check_gets_its_line(void **state)
+static void a_mistake_in_a_check_gets_its_line(void **)
 {
-    (void)state;
     static const char *const cases[][2] = {{LIMITS "checks: [a]", "expected checks by name"},
                                            {LIMITS "checks: {a: {every: 1s}}", "is missing"},
                                            {LIMITS "checks: {a: {run: []}}", "empty"},

@@ -17,7 +17,7 @@
 #define PROBLEM "application/problem+json"
 #define HTML "text/html", "<html>secret</html>"
 
-static void a_response_tells_whether_a_request_may_have_run(void **state)
+static void a_response_tells_whether_a_request_may_have_run(void **)
 {
     static const struct {
         unsigned status;
@@ -46,7 +46,6 @@ static void a_response_tells_whether_a_request_may_have_run(void **state)
         {302, HTML, GATEWAY_REFUSED, STATUS_UNSUPPORTED, "\"https://elsewhere/\""},
         {200, HTML, GATEWAY_REFUSED, STATUS_UNSUPPORTED, "not from skep-web"},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct https_post p = {.sent = true, .status = cases[i].status};
         assert_true(status_is_ok(buffer_append(&p.received, cases[i].body, strlen(cases[i].body))));
@@ -60,10 +59,9 @@ static void a_response_tells_whether_a_request_may_have_run(void **state)
     }
 }
 
-static void a_broken_connection_loses_only_what_was_sent(void **state)
+static void a_broken_connection_loses_only_what_was_sent(void **)
 {
     struct https_post p = {.failure = HTTPS_BROKEN, .error = "reset"};
-    (void)state;
     assert_int_equal(gateway_failure_of(&p, "", "").fate, GATEWAY_AGAIN);
     p.failure = HTTPS_UNTRUSTED;
     assert_int_equal(gateway_failure_of(&p, "", "").code, STATUS_DENIED);
@@ -80,12 +78,11 @@ static struct status settings_read(const char *url, const char *token, struct we
     return gateway_settings_read(f, msg);
 }
 
-static void pasted_settings_lose_their_white_space(void **state)
+static void pasted_settings_lose_their_white_space(void **)
 {
     struct web_file f;
     struct errmsg msg;
     char context[] = "prod";
-    (void)state;
     assert_true(status_is_ok(settings_read(" https://a:1/skep/\n", TOKEN "\r\n", &f, &msg)));
     assert_string_equal(f.url, "https://a:1/skep");
     assert_string_equal(f.token, TOKEN);
@@ -94,7 +91,7 @@ static void pasted_settings_lose_their_white_space(void **state)
     assert_false(gateway_is_chosen(&(struct cli){.options.context = context}));
 }
 
-static void a_wrong_setting_is_named_and_never_quoted(void **state)
+static void a_wrong_setting_is_named_and_never_quoted(void **)
 {
     static const char *const cases[][3] = {
         {"http://127.0.0.1", TOKEN, "never over http://"},
@@ -108,7 +105,6 @@ static void a_wrong_setting_is_named_and_never_quoted(void **state)
         {"https://a", "SKEP_" DIGITS, "SKEP_TOKEN does not hold"},
         {"https://a", "skep_", "SKEP_TOKEN does not hold"},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct web_file f;
         struct errmsg msg;
@@ -127,10 +123,9 @@ static void order_is(const struct known_gateways *k, const char *expected)
     assert_string_equal(text + 1, expected);
 }
 
-static void only_a_complete_list_removes_gateways(void **state)
+static void only_a_complete_list_removes_gateways(void **)
 {
     static struct known_gateways k;
-    (void)state;
     known_gateways_load(&k, &(struct https_target){.url = "https://a.test", .ca = ""});
     known_gateways_learn(&k,
                          "b:1 [fd00::2]:2 127.0.0.1:3 http://c:4 d:65536 e:5/x e@f:6 a.test:443");
@@ -143,10 +138,9 @@ static void only_a_complete_list_removes_gateways(void **state)
     order_is(&k, "a.test:443 b:1 g:7");
 }
 
-static void a_gateway_that_does_not_serve_goes_last(void **state)
+static void a_gateway_that_does_not_serve_goes_last(void **)
 {
     static struct known_gateways k;
-    (void)state;
     known_gateways_load(&k, &(struct https_target){.url = "https://a:1", .ca = ""});
     known_gateways_learn(&k, "b:2 c:3");
     known_gateways_demote(&k, &(struct https_route){.address = ""});
@@ -156,7 +150,7 @@ static void a_gateway_that_does_not_serve_goes_last(void **state)
     order_is(&k, "b:2 a:1 c:3");
 }
 
-static void a_saved_preference_expires(void **state)
+static void a_saved_preference_expires(void **)
 {
     static const char text[] = "{\"url\": \"https://a:1\", \"gateways\": \"b:2\", "
                                "\"preferred\": \"b:2\", \"preferred_until\": 100}";
@@ -168,7 +162,6 @@ static void a_saved_preference_expires(void **state)
                  {"https://a:1", 101, "a:1 b:2"},
                  {"https://c:1", 100, "c:1"}};
     static struct known_gateways k;
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         known_gateways_load(&k, &(struct https_target){.url = cases[i].url, .ca = ""});
         known_gateways_parse(&k, bytes_of(text, strlen(text)), cases[i].now_s);
@@ -176,12 +169,11 @@ static void a_saved_preference_expires(void **state)
     }
 }
 
-static void a_slow_url_gets_a_longer_second_try(void **state)
+static void a_slow_url_gets_a_longer_second_try(void **)
 {
     static struct known_gateways k;
     static const char *const addresses[] = {"", "b:1", ""};
     struct gateway_search search = {.tried = 0};
-    (void)state;
     known_gateways_load(&k, &(struct https_target){.url = "https://a", .ca = ""});
     known_gateways_learn(&k, "b:1");
     for (size_t i = 0; i < 3; i++) {
@@ -192,11 +184,10 @@ static void a_slow_url_gets_a_longer_second_try(void **state)
     }
 }
 
-static void the_list_of_gateways_has_a_limit(void **state)
+static void the_list_of_gateways_has_a_limit(void **)
 {
     static struct known_gateways k;
     char header[GATEWAY_HEADER_BYTES] = "";
-    (void)state;
     for (size_t port = 1, used = 0; port <= KNOWN_GATEWAYS_MAX; port++) {
         used += (size_t)snprintf(header + used, sizeof header - used, "b:%zu ", port);
     }

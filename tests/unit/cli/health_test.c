@@ -26,9 +26,8 @@ struct view {
 
 static struct health h;
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     health_close(&h);
     return 0;
 }
@@ -100,9 +99,8 @@ static const char *shown(size_t row, const char *key)
     return "none";
 }
 
-static void each_member_tells_its_own_progress(void **state)
+static void each_member_tells_its_own_progress(void **)
 {
-    (void)state;
     judge((struct view[]){{1, 2, "4", "70", NULL, NULL},
                           {2, 2, "4", "72", NULL, NULL},
                           {3, 2, "4", "71", NULL, NULL}},
@@ -116,9 +114,8 @@ static void each_member_tells_its_own_progress(void **state)
     assert_int_equal(h.commit, 72);
 }
 
-static void one_that_has_not_followed_is_named(void **state)
+static void one_that_has_not_followed_is_named(void **)
 {
-    (void)state;
     const struct view views[] = {{1, 1, "4", "5000", NULL, NULL},
                                  {2, 1, "4", "4900", NULL, NULL},
                                  {3, 1, "4", "3000", NULL, NULL}};
@@ -137,9 +134,8 @@ static void leader_says(size_t row, const char *key, const char *said)
     health_judge(&h, 70);
 }
 
-static void only_members_with_healthy_storage_may_fail(void **state)
+static void only_members_with_healthy_storage_may_fail(void **)
 {
-    (void)state;
     const struct view views[] = {{1, 1, "4", "70", NULL, NULL},
                                  {2, 1, "4", "70", NULL, NULL},
                                  {3, 1, "4", "70", NULL, NULL}};
@@ -155,9 +151,8 @@ static void only_members_with_healthy_storage_may_fail(void **state)
     expect(HEALTH_DATA_LOST, "chunks are lost (skep alerts); s1 leads, 1 more may fail");
 }
 
-static void a_member_that_lacks_one_entry_trails(void **state)
+static void a_member_that_lacks_one_entry_trails(void **)
 {
-    (void)state;
     const struct view views[] = {{1, 1, "4", "13", NULL, NULL},
                                  {2, 1, "4", "13", NULL, NULL},
                                  {3, 1, "4", "12", NULL, NULL}};
@@ -167,9 +162,8 @@ static void a_member_that_lacks_one_entry_trails(void **state)
     assert_false(h.trailing);
 }
 
-static void a_cluster_is_not_healthy_before_its_bootstrap_ends(void **state)
+static void a_cluster_is_not_healthy_before_its_bootstrap_ends(void **)
 {
-    (void)state;
     judge((struct view[]){{1, 1, "2", "3", NULL, NULL},
                           {2, 1, "2", "3", NULL, NULL},
                           {3, 1, "2", "3", NULL, NULL}},
@@ -180,9 +174,8 @@ static void a_cluster_is_not_healthy_before_its_bootstrap_ends(void **state)
     expect(HEALTH_DEGRADED, "still bootstrapping; s1 leads, 1 more may fail");
 }
 
-static void each_scheduler_names_its_own_build(void **state)
+static void each_scheduler_names_its_own_build(void **)
 {
-    (void)state;
     judge((struct view[]){{1, 1, "2", "3", NULL, NULL}, {2, 1, "2", "3", NULL, NULL}, {0}}, 0);
     struct record *older = &h.survey.each[0].records.rows[0];
     struct record *newer = &h.survey.each[1].records.rows[1];
@@ -194,9 +187,8 @@ static void each_scheduler_names_its_own_build(void **state)
     assert_string_equal(shown(2, "build"), "");
 }
 
-static void who_is_silent_or_has_no_vote_is_named(void **state)
+static void who_is_silent_or_has_no_vote_is_named(void **)
 {
-    (void)state;
     judge((struct view[]){{1, 1, "4", "9", "2", NULL}, {0}, {3, 1, "4", "9", NULL, NULL}}, 0);
     expect(
         HEALTH_DEGRADED,
@@ -210,9 +202,8 @@ static void who_is_silent_or_has_no_vote_is_named(void **state)
                             "redundancy: the cluster stops if a scheduler fails");
 }
 
-static void a_lost_majority_is_no_leader(void **state)
+static void a_lost_majority_is_no_leader(void **)
 {
-    (void)state;
     judge((struct view[]){{0}, {2, 0, "5", "9", "13", NULL}, {0}}, 0);
     expect(HEALTH_NO_LEADER, "1 of 3 schedulers is reachable, no leader");
     /* A moment after the leader's death its followers still believe in it. */
@@ -235,9 +226,8 @@ static void judge_with_s3_empty(const struct view *views)
     health_judge(&h, 0);
 }
 
-static void recovery_is_not_the_first_advice_while_a_member_is_down(void **state)
+static void recovery_is_not_the_first_advice_while_a_member_is_down(void **)
 {
-    (void)state;
     const struct view s2 = {2, 0, "5", "9", "1", NULL}, s3 = {3, 0, "1", "0", "1", NULL};
     judge_with_s3_empty((struct view[]){{0}, s2, s3});
     expect(HEALTH_NO_LEADER,
@@ -245,9 +235,8 @@ static void recovery_is_not_the_first_advice_while_a_member_is_down(void **state
            "no leader; start the others, or see skep cluster recover");
 }
 
-static void a_deposed_leader_is_not_believed(void **state)
+static void a_deposed_leader_is_not_believed(void **)
 {
-    (void)state;
     judge((struct view[]){{1, 1, "4", "9", NULL, NULL},
                           {2, 2, "5", "12", NULL, NULL},
                           {3, 2, "5", "12", NULL, NULL}},
@@ -256,9 +245,8 @@ static void a_deposed_leader_is_not_believed(void **state)
     assert_string_equal(shown(1, "leader"), "true");
 }
 
-static void a_missing_gateway_makes_the_cluster_degraded(void **state)
+static void a_missing_gateway_makes_the_cluster_degraded(void **)
 {
-    (void)state;
     judge((struct view[]){{1, 1, "4", "70", NULL, NULL},
                           {2, 1, "4", "70", NULL, NULL},
                           {3, 1, "4", "70", NULL, NULL}},

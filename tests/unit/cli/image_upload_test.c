@@ -53,10 +53,9 @@ uint64_t __wrap_uv_hrtime(void)
     return now_ms * 1000000;
 }
 
-struct status __wrap_client_ask(struct client *c, const struct message *m, uint32_t timeout_ms,
-                                struct arena *a, struct message *answer, struct errmsg *msg)
+struct status __wrap_client_ask(struct client *, const struct message *m, uint32_t, struct arena *a,
+                                struct message *answer, struct errmsg *)
 {
-    (void)c, (void)timeout_ms, (void)msg;
     *answer = (struct message){.type = MESSAGE_REPLY, .reply = {.message = "", .leader = ""}};
     if (m->type == MESSAGE_CHUNK_QUERY) {
         *answer =
@@ -73,9 +72,8 @@ struct status __wrap_client_ask(struct client *c, const struct message *m, uint3
     return status_ok();
 }
 
-bool __wrap_chunk_upload_run(struct client *c, const struct chunk_upload *upload, int *code)
+bool __wrap_chunk_upload_run(struct client *, const struct chunk_upload *upload, int *code)
 {
-    (void)c;
     *code = CLI_DONE;
     for (size_t at = 0; at < upload->digests.size; at += DIGEST_BYTES, uploaded++) {
         struct digest digest;
@@ -114,16 +112,14 @@ static struct image_upload_counts upload_run(unsigned change_at)
     return upload.counts;
 }
 
-static void an_upload_of_hours_sends_each_chunk_once(void **state)
+static void an_upload_of_hours_sends_each_chunk_once(void **)
 {
-    (void)state;
     (void)upload_run(0);
     assert_int_equal(uploaded, CHUNKS);
 }
 
-static void a_chunk_that_a_new_leader_needs_again_counts_once(void **state)
+static void a_chunk_that_a_new_leader_needs_again_counts_once(void **)
 {
-    (void)state;
     const struct image_upload_counts counts = upload_run(CHUNKS - 1);
     assert_true(uploaded >= 2 * CHUNKS - 1);
     assert_int_equal(counts.sent, CHUNKS);

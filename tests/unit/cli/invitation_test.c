@@ -21,9 +21,8 @@ static struct status parse(const char *text, struct invitation *out, struct errm
     return invitation_parse(bytes_of(text, strlen(text)), out, msg);
 }
 
-static void the_format_and_the_token_are_fixed(void **state)
+static void the_format_and_the_token_are_fixed(void **)
 {
-    (void)state;
     struct invitation v;
     struct buffer text = {};
     struct digest hash;
@@ -39,9 +38,8 @@ static void the_format_and_the_token_are_fixed(void **state)
     buffer_close(&text);
 }
 
-static void each_cut_and_each_changed_character_is_refused(void **state)
+static void each_cut_and_each_changed_character_is_refused(void **)
 {
-    (void)state;
     for (size_t i = 0; i < strlen(GOLDEN); i++) {
         char text[] = GOLDEN;
         struct invitation v;
@@ -53,9 +51,8 @@ static void each_cut_and_each_changed_character_is_refused(void **state)
     }
 }
 
-static void the_longest_url_fits(void **state)
+static void the_longest_url_fits(void **)
 {
-    (void)state;
     struct invitation v = {.url = "https://"}, read;
     struct buffer text = {};
     memset(v.url + strlen(v.url), 'a', INVITATION_URL_BYTES_MAX - strlen(v.url));
@@ -67,9 +64,8 @@ static void the_longest_url_fits(void **state)
     buffer_close(&text);
 }
 
-static void a_url_has_tls_and_nothing_for_a_shell(void **state)
+static void a_url_has_tls_and_nothing_for_a_shell(void **)
 {
-    (void)state;
     static const char *const urls[] = {"http://box",  "https://",     "https:///x",
                                        "https://a@b", "https://a/$b", "https://a/\"",
                                        "https://a b", "https://a?b"};

@@ -19,9 +19,8 @@ static struct client {
 static const struct context context;
 static const struct pki_token token;
 
-struct status client_open(struct client **out, const struct context *from, struct errmsg *msg)
+struct status client_open(struct client **out, const struct context *, struct errmsg *)
 {
-    (void)from, (void)msg;
     fake.opened++;
     *out = &fake;
     return status_ok();
@@ -39,25 +38,22 @@ void client_close(struct client *c)
     fake.closed += c != NULL;
 }
 
-struct status client_ask(struct client *c, const struct message *m, uint32_t timeout_ms,
-                         struct arena *a, struct message *answer, struct errmsg *msg)
+struct status client_ask(struct client *c, const struct message *, uint32_t timeout_ms,
+                         struct arena *, struct message *, struct errmsg *)
 {
-    (void)m, (void)a, (void)answer, (void)msg;
     c->timeout_ms = timeout_ms;
     return status_of(++c->asked <= 2 ? c->failure : STATUS_OK);
 }
 
-struct status client_answer_status(const struct message *answer, const char **message,
+struct status client_answer_status(const struct message *, const char **message,
                                    const char **leader)
 {
-    (void)answer;
     *message = *leader = "";
     return status_ok();
 }
 
-void client_pause(struct client *c, uint32_t ms)
+void client_pause(struct client *c, uint32_t)
 {
-    (void)ms;
     assert_non_null(c);
 }
 
@@ -76,9 +72,8 @@ static const struct leader_link supplied = {.client = &fake};
 static const struct leader_link by_context = {.client = &fake, .context = &context};
 static const struct leader_link by_token = {.credentials = &token};
 
-static void only_a_transient_failure_before_the_deadline_is_retried(void **state)
+static void only_a_transient_failure_before_the_deadline_is_retried(void **)
 {
-    (void)state;
     assert_int_equal(ask(supplied, STATUS_UNKNOWN, LONG_MS), STATUS_OK);
     assert_int_equal(fake.timeout_ms, ASK_MS_MAX);
     assert_int_equal(ask(supplied, STATUS_DENIED, LONG_MS), STATUS_DENIED);
@@ -88,9 +83,8 @@ static void only_a_transient_failure_before_the_deadline_is_retried(void **state
     assert_int_equal(fake.timeout_ms, ASK_MS_MIN);
 }
 
-static void a_link_reconnects_unless_its_client_was_supplied(void **state)
+static void a_link_reconnects_unless_its_client_was_supplied(void **)
 {
-    (void)state;
     assert_int_equal(ask(by_context, STATUS_TIMEOUT, LONG_MS), STATUS_OK);
     assert_int_equal(fake.opened, 3);
     assert_int_equal(ask(by_token, STATUS_TIMEOUT, LONG_MS), STATUS_OK);

@@ -167,9 +167,8 @@ static void a_line_that_never_ends_is_refused_before_its_end(void **state)
     assert_string_equal(msg.text, "line 2 has more than 10 bytes");
 }
 
-static void what_cannot_be_read_is_told(void **state)
+static void what_cannot_be_read_is_told(void **)
 {
-    (void)state;
     struct lines l = {.fd = open("/", O_RDONLY | O_CLOEXEC), .line_bytes_max = 10};
     struct bytes line;
     struct status failed = status_ok();

@@ -28,9 +28,8 @@ static void expect_names(const char *manifest, const char *expected)
     arena_close(&p.arena);
 }
 
-static void a_lock_file_is_named_after_its_file(void **state)
+static void a_lock_file_is_named_after_its_file(void **)
 {
-    (void)state;
     expect_names("name: f\npackages: {debian: [a], conda: [b], python: [c], npm: [d]}",
                  "debian.lock environment.lock requirements.lock npm.lock | ");
     expect_names(
@@ -38,9 +37,8 @@ static void a_lock_file_is_named_after_its_file(void **state)
         "a.d/list.lock requirements.lock w/package-lock.json | ");
 }
 
-static void files_with_one_stem_get_two_lock_files(void **state)
+static void files_with_one_stem_get_two_lock_files(void **)
 {
-    (void)state;
     expect_names("name: f\npackages: {conda: deps.yml, python: deps.txt}",
                  "deps.lock deps.txt.lock | ");
     expect_names("name: f\npackages: {debian: [a], python: debian.txt}",
@@ -49,9 +47,8 @@ static void files_with_one_stem_get_two_lock_files(void **state)
                  "requirements.lock f.requirements.lock | ");
 }
 
-static void functions_share_a_lock_file_only_if_they_resolve_alike(void **state)
+static void functions_share_a_lock_file_only_if_they_resolve_alike(void **)
 {
-    (void)state;
     expect_names("packages: {python: d/r.txt}\n"
                  "functions:\n"
                  "  a: {}\n"
@@ -73,9 +70,8 @@ static void functions_share_a_lock_file_only_if_they_resolve_alike(void **state)
                  "d.debian.lock | ");
 }
 
-static void the_order_of_functions_does_not_matter(void **state)
+static void the_order_of_functions_does_not_matter(void **)
 {
-    (void)state;
     expect_names("functions: {a: {packages: {npm: [x]}}, b: {packages: {npm: [y]}}, "
                  "c: {packages: {npm: [y]}}}",
                  "npm.lock | b.npm.lock | b.npm.lock | ");
@@ -84,9 +80,8 @@ static void the_order_of_functions_does_not_matter(void **state)
                  "b.npm.lock | b.npm.lock | npm.lock | ");
 }
 
-static void the_suffix_of_a_run_does_not_change_the_order(void **state)
+static void the_suffix_of_a_run_does_not_change_the_order(void **)
 {
-    (void)state;
     expect_names("application: a-r12ab34\n"
                  "functions: {a-f-r12ab34: {packages: {npm: [x]}}, "
                  "a-f-b-r12ab34: {packages: {npm: [y]}}}",
@@ -97,9 +92,8 @@ static void the_suffix_of_a_run_does_not_change_the_order(void **state)
                  "npm.lock | a-f-b-dev-ann.npm.lock | ");
 }
 
-static void arm64_has_names_of_its_own(void **state)
+static void arm64_has_names_of_its_own(void **)
 {
-    (void)state;
     struct project p = {.arena = {}};
     struct build b = {.project = &p};
     assert_string_equal(lock_name_for(&b, "a.d/deps.txt.lock", &ARCHITECTURE_X86_64),

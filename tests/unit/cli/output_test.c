@@ -37,9 +37,8 @@ static void prints(bool json, const struct records *r, const char *const *column
     free(text);
 }
 
-static void a_table_has_its_columns_as_wide_as_needed(void **state)
+static void a_table_has_its_columns_as_wide_as_needed(void **)
 {
-    (void)state;
     static const char *const columns[] = {"name", "count", "current", NULL};
     prints(false, &records, columns,
            "name           count  current\n"
@@ -47,9 +46,8 @@ static void a_table_has_its_columns_as_wide_as_needed(void **state)
            "a-longer-name         false\n");
 }
 
-static void a_table_shows_the_first_digits_of_a_revision(void **state)
+static void a_table_shows_the_first_digits_of_a_revision(void **)
 {
-    (void)state;
     static const char *const columns[] = {"revision", "name", NULL};
     prints(false, &records, columns,
            "revision      name\n"
@@ -57,18 +55,16 @@ static void a_table_shows_the_first_digits_of_a_revision(void **state)
            "              a-longer-name\n");
 }
 
-static void an_empty_table_is_its_head(void **state)
+static void an_empty_table_is_its_head(void **)
 {
-    (void)state;
     static const char *const columns[] = {"name", "count", NULL};
     const struct records none = {.rows_count = 0};
     prints(false, &none, columns, "name  count\n");
     prints(false, &none, NULL, "");
 }
 
-static void without_columns_each_field_is_a_line(void **state)
+static void without_columns_each_field_is_a_line(void **)
 {
-    (void)state;
     prints(false, &records, NULL,
            "name                   thumb\n"
            "count                  12\n"
@@ -85,9 +81,8 @@ static struct pair large[] = {{.key = "name", .value = "large"},
                               {.key = "memory_bytes", .value = "1610612736", .value_kind = 1},
                               {.key = "reason", .value = ""}};
 
-static void amounts_are_readable_and_numbers_in_json(void **state)
+static void amounts_are_readable_and_numbers_in_json(void **)
 {
-    (void)state;
     static const char *const columns[] = {"name", "memory=memory_bytes", "?reason", NULL};
     struct record two[] = {{.fields = small, .fields_count = 3},
                            {.fields = large, .fields_count = 3}};
@@ -110,9 +105,8 @@ static void amounts_are_readable_and_numbers_in_json(void **state)
            "]\n");
 }
 
-static void a_column_that_may_be_left_out_is_there_when_it_says_something(void **state)
+static void a_column_that_may_be_left_out_is_there_when_it_says_something(void **)
 {
-    (void)state;
     static const char *const columns[] = {"name", "?reason", "?count", NULL};
     struct pair other[] = {{.key = "reason", .value = "repair"},
                            {.key = "count", .value = "0", .value_kind = 1}};
@@ -136,9 +130,8 @@ static void sorted(const char *by, const char *first)
     assert_string_equal(record_value(&r.rows[0], "name"), first);
 }
 
-static void records_are_sorted_by_key_or_heading(void **state)
+static void records_are_sorted_by_key_or_heading(void **)
 {
-    (void)state;
     sorted(NULL, "small");
     sorted("name", "large");
     sorted("-name", "small");
@@ -153,9 +146,8 @@ static void records_are_sorted_by_key_or_heading(void **state)
     assert_non_null(strstr(msg.text, "--sort colour: there is no such column"));
 }
 
-static void json_keeps_kinds_order_and_whole_values(void **state)
+static void json_keeps_kinds_order_and_whole_values(void **)
 {
-    (void)state;
     static const char *const columns[] = {"name", NULL}; /* of tables only */
     prints(true, &records, columns,
            "[\n"
@@ -172,16 +164,14 @@ static void json_keeps_kinds_order_and_whole_values(void **state)
            "]\n");
 }
 
-static void json_of_nothing_is_an_empty_list(void **state)
+static void json_of_nothing_is_an_empty_list(void **)
 {
-    (void)state;
     const struct records none = {.rows_count = 0};
     prints(true, &none, NULL, "[]\n");
 }
 
-static void json_escapes_and_survives_bytes_that_are_no_text(void **state)
+static void json_escapes_and_survives_bytes_that_are_no_text(void **)
 {
-    (void)state;
     struct pair fields[] = {{.key = "a", .value = "quote \" and\nline"},
                             {.key = "b", .value = "\xff\xfe"}};
     struct record row = {.fields = fields, .fields_count = 2};
@@ -195,9 +185,8 @@ static void json_escapes_and_survives_bytes_that_are_no_text(void **state)
            "]\n");
 }
 
-static void a_very_long_value_does_not_widen_its_column(void **state)
+static void a_very_long_value_does_not_widen_its_column(void **)
 {
-    (void)state;
     char value[200];
     memset(value, 'x', sizeof value - 1);
     value[sizeof value - 1] = '\0';
@@ -213,9 +202,8 @@ static void a_very_long_value_does_not_widen_its_column(void **state)
 }
 
 /* Others write them: functions, agents, users. */
-static void a_text_rules_no_terminal_and_forges_no_row(void **state)
+static void a_text_rules_no_terminal_and_forges_no_row(void **)
 {
-    (void)state;
     struct pair fields[] = {
         {.key = "message", .value = "a\x1b]0;t\x07\x1b[31m\xc2\x9b\x7f\r\nb\tc \xc3\xa4"},
         {.key = "name", .value = "n"}};
@@ -243,9 +231,8 @@ static void a_text_rules_no_terminal_and_forges_no_row(void **state)
 
 /* ---- Failing ---- */
 
-static void each_code_ends_the_program_as_documented(void **state)
+static void each_code_ends_the_program_as_documented(void **)
 {
-    (void)state;
     static const struct {
         enum status_code code;
         enum exit_code exit;
@@ -281,9 +268,8 @@ static void each_code_ends_the_program_as_documented(void **state)
 
 /* ---- Input ---- */
 
-static void a_file_is_read_up_to_the_limit(void **state)
+static void a_file_is_read_up_to_the_limit(void **)
 {
-    (void)state;
     char path[] = "/tmp/skep-output-test-XXXXXX";
     int fd = mkstemp(path);
     assert_true(fd >= 0);
@@ -304,9 +290,8 @@ static void a_file_is_read_up_to_the_limit(void **state)
     buffer_close(&b);
 }
 
-static void a_folder_is_no_payload(void **state)
+static void a_folder_is_no_payload(void **)
 {
-    (void)state;
     struct buffer b = {};
     struct errmsg msg = {.text = ""};
     assert_int_not_equal(input_read("/tmp", 10, &b, &msg).code, STATUS_OK);
@@ -314,9 +299,8 @@ static void a_folder_is_no_payload(void **state)
     buffer_close(&b);
 }
 
-static void durations_have_units_and_a_default(void **state)
+static void durations_have_units_and_a_default(void **)
 {
-    (void)state;
     uint64_t ms = 0;
     struct errmsg msg = {.text = ""};
     assert_int_equal(duration_of("--timeout", NULL, 77, &ms, &msg).code, STATUS_OK);

@@ -23,14 +23,13 @@ static uint32_t last_timeout_ms;
 struct status __wrap_client_ask(struct client *c, const struct message *m, uint32_t timeout_ms,
                                 struct arena *a, struct message *answer, struct errmsg *msg);
 
-struct status __wrap_client_ask(struct client *c, const struct message *m, uint32_t timeout_ms,
-                                struct arena *a, struct message *answer, struct errmsg *msg)
+struct status __wrap_client_ask(struct client *, const struct message *m, uint32_t timeout_ms,
+                                struct arena *, struct message *answer, struct errmsg *)
 {
     static struct pair fields[] = {
         {"name", "worker", 0}, {"name", "site", 0}, {"public", "true", 0}};
     static struct record rows[PAGES] = {{.fields = fields, .fields_count = 1},
                                         {.fields = fields + 1, .fields_count = 2}};
-    (void)c, (void)a, (void)msg;
     last_timeout_ms = timeout_ms;
     *answer = (struct message){.type = MESSAGE_RECORDS, .records = {.message = "", .leader = ""}};
     if (m->query.pages == PAGES) {
@@ -56,28 +55,24 @@ struct client *__wrap_cli_connect(struct cli *cli, int *code)
     return (struct client *)(void *)cli; /* It is only compared with NULL. */
 }
 
-bool __wrap_cli_leader_find(struct client *c, uint32_t timeout_ms, int *code)
+bool __wrap_cli_leader_find(struct client *, uint32_t, int *code)
 {
-    (void)c, (void)timeout_ms;
     *code = CLI_DONE;
     return true;
 }
 
-int __wrap_cli_forward(struct cli *cli)
+int __wrap_cli_forward(struct cli *)
 {
-    (void)cli;
     return CLI_DONE;
 }
 
-void __wrap_client_close(struct client *c)
+void __wrap_client_close(struct client *)
 {
-    (void)c;
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
-static void the_advice_after_a_restore_sees_the_last_page(void **state)
+static void the_advice_after_a_restore_sees_the_last_page(void **)
 {
-    (void)state;
     char text[1024] = "";
     FILE *to = fmemopen(text, sizeof text, "w");
     assert_non_null(to);
@@ -86,9 +81,8 @@ static void the_advice_after_a_restore_sees_the_last_page(void **state)
     assert_non_null(strstr(text, "each web function's URL has a port of its own"));
 }
 
-static void the_view_of_a_cluster_has_all_pages(void **state)
+static void the_view_of_a_cluster_has_all_pages(void **)
 {
-    (void)state;
     struct cluster_view v = {.cli = NULL};
     struct records r;
     assert_int_equal(cluster_view_ask(&v, "functions", "", &r, NULL).code, STATUS_OK);
@@ -98,18 +92,16 @@ static void the_view_of_a_cluster_has_all_pages(void **state)
     cluster_view_close(&v);
 }
 
-static void pages_get_the_timeout_of_the_caller(void **state)
+static void pages_get_the_timeout_of_the_caller(void **)
 {
-    (void)state;
     struct arena a = {};
     assert_int_equal(cli_rows(NULL, "functions", "", ASK_MS, &a).rows_count, 2);
     assert_int_equal(last_timeout_ms, ASK_MS);
     arena_close(&a);
 }
 
-static void a_refused_page_leaves_no_rows(void **state)
+static void a_refused_page_leaves_no_rows(void **)
 {
-    (void)state;
     struct arena a = {};
     last_page_code = STATUS_DENIED;
     const struct records r = cli_rows(NULL, "functions", "", ASK_MS, &a);
@@ -119,9 +111,8 @@ static void a_refused_page_leaves_no_rows(void **state)
     arena_close(&a);
 }
 
-static void a_refused_page_of_unchecked_grants_is_reported(void **state)
+static void a_refused_page_of_unchecked_grants_is_reported(void **)
 {
-    (void)state;
     char mode[] = "enforce", text[256] = "";
     struct cli cli = {.argc = 1, .args = (char *[]){mode}};
     const int saved = dup(STDERR_FILENO), shown = memfd_create("shown", MFD_CLOEXEC);

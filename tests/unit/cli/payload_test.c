@@ -3,9 +3,8 @@
 #include "tests/unit/config/folder.h"
 
 /* skep spawn does not reach the private cluster of skep run. */
-static void a_large_payload_needs_a_deployed_function(void **state)
+static void a_large_payload_needs_a_deployed_function(void **)
 {
-    (void)state;
     const struct cli cli = {.options = {.file = "/dev/zero"}, .argc = 1};
     struct buffer payload = {};
     struct errmsg msg = {.text = ""};

@@ -18,17 +18,14 @@ struct client *__wrap_cli_connect(struct cli *cli, int *code)
     return (struct client *)(void *)cli; /* It is only compared with NULL. */
 }
 
-void __wrap_client_close(struct client *c)
+void __wrap_client_close(struct client *)
 {
-    (void)c;
 }
 
-struct status __wrap_client_follow_logs(struct client *c, const struct logs *request,
-                                        struct log_cursor *cursor, client_each fn, void *data,
+struct status __wrap_client_follow_logs(struct client *, const struct logs *request,
+                                        struct log_cursor *, client_each fn, void *data,
                                         struct errmsg *msg)
 {
-    (void)c;
-    (void)cursor;
     for (uint8_t i = 0; i < 3; i++) {
         if (strcmp(request->selector, NAMES[i]) == 0 && logs[i] != NULL) {
             struct message m = {.type = MESSAGE_LOG_DATA,
@@ -42,9 +39,8 @@ struct status __wrap_client_follow_logs(struct client *c, const struct logs *req
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
-static void new_lines_of_a_function_and_its_callees_are_shown_once(void **state)
+static void new_lines_of_a_function_and_its_callees_are_shown_once(void **)
 {
-    (void)state;
     struct cli cli = {.argc = 0};
     struct function_spec specs[] = {{.name = NAMES[0]}, {.name = NAMES[1]}, {.name = NAMES[2]}};
     struct deployment_function chosen[] = {{.place = 0}, {.place = 2}};

@@ -16,9 +16,8 @@ static struct arena arena;
 static struct provider_answer answer;
 static struct errmsg msg;
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     arena_close(&arena);
     return 0;
 }
@@ -35,9 +34,8 @@ static void says(const char *text)
     }
 }
 
-static void only_an_add_has_the_token(void **state)
+static void only_an_add_has_the_token(void **)
 {
-    (void)state;
     static const char *const expected[] = {
         [PROVIDER_ADD] = "{\"do\":\"add\",\"cluster\":\"c\",\"pool\":\"p\",\"machine\":\"m\","
                          "\"labels\":{\"zone\":\"a\"},\"options\":{\"a.b\":\"\\\"\"},"
@@ -64,9 +62,8 @@ static void only_an_add_has_the_token(void **state)
     }
 }
 
-static void a_failure_has_a_known_error_and_a_bounded_delay(void **state)
+static void a_failure_has_a_known_error_and_a_bounded_delay(void **)
 {
-    (void)state;
     assert_int_equal(decode("{\"ok\":false,\"error\":\"quota\",\"message\":\"a\\nb\\u009b\","
                             "\"retry_after_s\":600,\"new\":[]}",
                             PROVIDER_LIST),
@@ -82,9 +79,8 @@ static void a_failure_has_a_known_error_and_a_bounded_delay(void **state)
     assert_string_equal(answer.error, "internal");
 }
 
-static void a_malformed_answer_is_refused_with_its_field(void **state)
+static void a_malformed_answer_is_refused_with_its_field(void **)
 {
-    (void)state;
     static const char *const rows[][2] = {
         {"", "no output"},
         {"done", "line 1"},
@@ -120,9 +116,8 @@ static enum status_code decode_repeated(const char *head, const char *piece, siz
     return code;
 }
 
-static void each_limit_holds_at_its_boundary(void **state)
+static void each_limit_holds_at_its_boundary(void **)
 {
-    (void)state;
     for (size_t over = 0; over < 2; over++) {
         enum status_code expected = over ? STATUS_LIMIT : STATUS_OK;
         assert_int_equal(decode_repeated("{\"ok\":true,\"id\":\"", "i",
@@ -144,18 +139,16 @@ static void each_limit_holds_at_its_boundary(void **state)
     assert_string_equal(answer.machines[PROVIDER_MACHINES_MAX - 1].state, "stopped");
 }
 
-static void a_long_message_is_cut_between_characters(void **state)
+static void a_long_message_is_cut_between_characters(void **)
 {
-    (void)state;
     assert_int_equal(decode_repeated("{\"ok\":false,\"message\":\"x", "\\u00e9",
                                      PROVIDER_MESSAGE_BYTES_MAX, "\"}", PROVIDER_ADD),
                      STATUS_OK);
     assert_int_equal(strlen(answer.message), PROVIDER_MESSAGE_BYTES_MAX - 1);
 }
 
-static void decoding_reports_a_failed_allocation(void **state)
+static void decoding_reports_a_failed_allocation(void **)
 {
-    (void)state;
     mem_fault(0, 1);
     assert_int_equal(decode("{\"ok\":true}", PROVIDER_ADD), STATUS_NOMEM);
     assert_int_equal(mem_fault_clear(), 1);
@@ -176,17 +169,15 @@ static enum status_code run(const char *script, const char *request, uint64_t no
     return s.code;
 }
 
-static void a_provider_reads_the_request_and_writes_the_answer(void **state)
+static void a_provider_reads_the_request_and_writes_the_answer(void **)
 {
-    (void)state;
     assert_int_equal(run("cat", "{\"ok\":true,\"id\":\"i-1\"}", PROVIDER_RUN_MS_MAX - 1),
                      STATUS_OK);
     assert_string_equal(answer.id, "i-1");
 }
 
-static void a_provider_that_fails_may_explain_but_not_succeed(void **state)
+static void a_provider_that_fails_may_explain_but_not_succeed(void **)
 {
-    (void)state;
     assert_int_equal(run("cat; exit 3", "{\"ok\":false,\"error\":\"denied\"}", 0), STATUS_OK);
     assert_string_equal(answer.error, "denied");
     assert_int_equal(run("cat; exit 3", "{\"ok\":true}", 0), STATUS_FAILED);
@@ -197,18 +188,16 @@ static void a_provider_that_fails_may_explain_but_not_succeed(void **state)
     says("no output");
 }
 
-static void a_provider_is_killed_at_its_bounds(void **state)
+static void a_provider_is_killed_at_its_bounds(void **)
 {
-    (void)state;
     assert_int_equal(run("exec tail -f /dev/null", "", PROVIDER_RUN_MS_MAX), STATUS_LIMIT);
     says("ran for more than 120 s");
     assert_int_equal(run("exec yes", "", 0), STATUS_LIMIT);
     says("wrote more than 2 MiB");
 }
 
-static void a_missing_program_is_named(void **state)
+static void a_missing_program_is_named(void **)
 {
-    (void)state;
     assert_true(status_is_ok(provider_process_check("sh", &msg)));
     assert_int_equal(provider_process_check("/", &msg).code, STATUS_NOT_FOUND);
     assert_int_equal(provider_process_check("skep-no-provider", &msg).code, STATUS_NOT_FOUND);

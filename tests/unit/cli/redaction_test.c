@@ -21,9 +21,8 @@ static void expect(void (*redact)(struct bytes, struct buffer *), const char *te
     buffer_close(&out);
 }
 
-static void a_url_keeps_only_its_scheme_and_host(void **state)
+static void a_url_keeps_only_its_scheme_and_host(void **)
 {
-    (void)state;
     expect(redaction_text, "at https://box:8443 or https://box/ now",
            "at https://box:8443 or https://box/ now");
     expect(redaction_text, "\"pg://ann:p'w@d@db:5432/x\" y",
@@ -34,9 +33,8 @@ static void a_url_keeps_only_its_scheme_and_host(void **state)
     expect(redaction_text, "://", "://");
 }
 
-static void tokens_and_keys_go_but_digests_and_metrics_stay(void **state)
+static void tokens_and_keys_go_but_digests_and_metrics_stay(void **)
 {
-    (void)state;
     expect(redaction_text, "skep_agent_bytes skep_dead 1 sha256:" HEX,
            "skep_agent_bytes skep_dead 1 sha256:" HEX);
     expect(redaction_text, "Bearer skep_" HEX ", cut skep_0123456789abcdef0...",
@@ -49,9 +47,8 @@ static void tokens_and_keys_go_but_digests_and_metrics_stay(void **state)
     expect(redaction_text, "\033[2J\ta\r\n", "?[2J\ta?\n");
 }
 
-static void a_log_keeps_only_the_lines_of_daemons(void **state)
+static void a_log_keeps_only_the_lines_of_daemons(void **)
 {
-    (void)state;
     expect(redaction_log,
            "ut line\nhello\n\ntime=1 event=a why=\"open x: full\"\na.c:7: check failed: n > 0\n"
            "it said check failed: no\n{\"time\":\"1\",\"why\":\"http://a:b@c\"}",
@@ -59,9 +56,8 @@ static void a_log_keeps_only_the_lines_of_daemons(void **state)
            "{\"time\":\"1\",\"why\":\"http://[removed]@c\"}\n");
 }
 
-static void a_line_about_a_function_loses_its_quote(void **state)
+static void a_line_about_a_function_loses_its_quote(void **)
 {
-    (void)state;
     expect(redaction_log, "time=1 why=\"exited: a \\\" b\" instance=i-1 n=2\n",
            "time=1 why=\"exited: [removed]\" instance=i-1 n=2\n");
     expect(redaction_log, "{\"time\":\"1\",\"function\":\"f\",\"why\":\"exited: a,b}\",\"n\":2}\n",
@@ -73,18 +69,16 @@ static void a_line_about_a_function_loses_its_quote(void **state)
            "time=1 text=\"no function=f\" why=\"a: b\"\ntime=2 function=f why=gone\n");
 }
 
-static void a_log_loses_the_access_log(void **state)
+static void a_log_loses_the_access_log(void **)
 {
-    (void)state;
     expect(redaction_log,
            "time=1 event=request path=/a\n{\"time\":\"1\",\"event\":\"request\",\"path\":\"/a\"}\n"
            "time=2 event=\"request failed\" n=request\n",
            "time=2 event=\"request failed\" n=request\n");
 }
 
-static void a_pool_provider_loses_its_message(void **state)
+static void a_pool_provider_loses_its_message(void **)
 {
-    (void)state;
     expect(redaction_text, "add failed (denied: key (a) \"b\"); next\nlist failed (busy); so: wait",
            "add failed (denied: [removed])\nlist failed (busy); so: wait");
     expect(redaction_text, "the provider's remove fails (invalid: key a)",

@@ -25,9 +25,8 @@ static struct remote_hosts hosts;
 static struct errmsg msg;
 static struct package_set packages = {.version = "0.1.0+2", .architecture = "amd64", .present = 7};
 
-static int hosts_free(void **state)
+static int hosts_free(void **)
 {
-    (void)state;
     remote_hosts_close(&hosts);
     return 0;
 }
@@ -72,9 +71,8 @@ static void refused(struct status s, const char *words)
 
 /* ---- ssh ---- */
 
-static void a_script_gets_its_arguments_as_they_are(void **state)
+static void a_script_gets_its_arguments_as_they_are(void **)
 {
-    (void)state;
     const char *word = "a b'c\"d $(exit 1) `exit 1` \\ \\' * ;\n#~";
     struct buffer command = {}, line = {};
     struct child c = {.pid = 0};
@@ -92,18 +90,16 @@ static void a_script_gets_its_arguments_as_they_are(void **state)
     buffer_close(&line);
 }
 
-static void a_child_that_writes_without_end_is_killed(void **state)
+static void a_child_that_writes_without_end_is_killed(void **)
 {
-    (void)state;
     struct child c = {.pid = 0};
     refused(child_run(&c, (const char *[]){"yes", NULL}, -1, &msg), "signal 9");
     assert_int_equal(c.text.size, CHILD_OUTPUT_BYTES_MAX);
     child_close(&c);
 }
 
-static void lists_give_names_and_destinations(void **state)
+static void lists_give_names_and_destinations(void **)
 {
-    (void)state;
     assert_true(status_is_ok(
         remote_hosts_parse(&hosts, "H1.Example,root@h2,s3=10.0.0.3,fd00::4", 1, "admin", &msg)));
     assert_string_equal(host("h1.example")->destination, "admin@H1.Example");
@@ -120,9 +116,8 @@ static void lists_give_names_and_destinations(void **state)
     }
 }
 
-static void facts_count_only_when_whole(void **state)
+static void facts_count_only_when_whole(void **)
 {
-    (void)state;
     struct host_facts f;
     refused(host_facts_parse("systemd=1\nskep=1.0\n", &f, &msg), "incomplete");
     assert_true(status_is_ok(host_facts_parse(
@@ -139,9 +134,8 @@ static void facts_count_only_when_whole(void **state)
 static char trace[32];
 
 /* b fails at once, and the others need a second call. */
-static enum step_result step_trace(void *data, struct rolling_item *item)
+static enum step_result step_trace(void *, struct rolling_item *item)
 {
-    (void)data;
     trace[strlen(trace)] = item->name[0];
     enum step_result result = item->name[0] == 'b' ? STEP_FAILED
                               : item->started      ? STEP_DONE
@@ -150,9 +144,8 @@ static enum step_result step_trace(void *data, struct rolling_item *item)
     return result;
 }
 
-static void a_failure_lets_its_batch_finish_and_begins_no_other(void **state)
+static void a_failure_lets_its_batch_finish_and_begins_no_other(void **)
 {
-    (void)state;
     const struct rolling_step steps[] = {{step_trace, STEP_NO_LIMIT}, {NULL, 0}};
     hosts_add("a,b,c,d", HOST_AGENT);
     assert_false(rolling_run(&(struct rolling){.steps = steps, .batch = 3}, hosts.items, 4));
@@ -161,9 +154,8 @@ static void a_failure_lets_its_batch_finish_and_begins_no_other(void **state)
     assert_int_equal(host("d")->item.state, ROLLING_NOT_BEGUN);
 }
 
-static void a_share_is_at_least_one_and_at_most_a_batch(void **state)
+static void a_share_is_at_least_one_and_at_most_a_batch(void **)
 {
-    (void)state;
     const struct {
         const char *text;
         size_t count, share;
@@ -180,9 +172,8 @@ static void a_share_is_at_least_one_and_at_most_a_batch(void **state)
     }
 }
 
-static void a_mark_keeps_the_hold_and_whole_characters(void **state)
+static void a_mark_keeps_the_hold_and_whole_characters(void **)
 {
-    (void)state;
     struct roll_mark mark = {.roll = 0xbeef, .hold = ROLL_HOLD_DRAINED}, read;
     char reason[ROLL_REASON_BYTES];
     for (size_t i = 0; i + 2 < sizeof mark.text; i += 2) {
@@ -204,9 +195,8 @@ static void a_mark_keeps_the_hold_and_whole_characters(void **state)
 
 /* ---- up ---- */
 
-static void up_bootstraps_only_without_any_trace_of_a_cluster(void **state)
+static void up_bootstraps_only_without_any_trace_of_a_cluster(void **)
 {
-    (void)state;
     struct up_known k = {.cluster = "prod", .recovery_path = "prod.recovery"};
     struct up_plan plan;
     hosts_add("h1,h2", HOST_SCHEDULER);
@@ -227,9 +217,8 @@ static void up_bootstraps_only_without_any_trace_of_a_cluster(void **state)
     assert_true(plan.start == UP_BOOTSTRAP && plan.ca == CA);
 }
 
-static void up_finds_the_cluster_behind_a_new_first_host(void **state)
+static void up_finds_the_cluster_behind_a_new_first_host(void **)
 {
-    (void)state;
     struct up_known k = {.cluster = "prod", .recovery_path = "prod.recovery"};
     struct up_plan plan;
     hosts_add("new,h2", HOST_SCHEDULER);
@@ -245,9 +234,8 @@ static void up_finds_the_cluster_behind_a_new_first_host(void **state)
     assert_int_equal(plan.start, UP_RECONNECT);
 }
 
-static void up_repeats_an_interrupted_bootstrap_on_its_host(void **state)
+static void up_repeats_an_interrupted_bootstrap_on_its_host(void **)
 {
-    (void)state;
     const struct up_known k = {.cluster = "prod", .recovery_path = "prod.recovery"};
     struct up_plan plan;
     hosts_add("h1,h2", HOST_SCHEDULER);
@@ -260,9 +248,8 @@ static void up_repeats_an_interrupted_bootstrap_on_its_host(void **state)
     refused(up_plan_start(&hosts, &k, &plan, &msg), "--restore");
 }
 
-static void up_refuses_hosts_that_cannot_take_their_roles(void **state)
+static void up_refuses_hosts_that_cannot_take_their_roles(void **)
 {
-    (void)state;
     struct record members[] = {ROW(F("name", "h1"), F("role", "voter"), F("connected", "true")),
                                ROW(F("name", "h2"), F("role", "voter"), F("connected", "false"))};
     const struct records listed = RECORDS(members), none = {.rows_count = 0};
@@ -287,9 +274,8 @@ static void up_refuses_hosts_that_cannot_take_their_roles(void **state)
     refused(up_plan_host(host("h3"), &plan, &k, &packages, &msg), "port 7400");
 }
 
-static void a_host_takes_only_programs_of_its_architecture(void **state)
+static void a_host_takes_only_programs_of_its_architecture(void **)
 {
-    (void)state;
     hosts_add("h1", HOST_AGENT);
     struct remote_host *h = host("h1");
     (void)snprintf(h->facts.architecture, FACT_BYTES, "arm64");
@@ -309,9 +295,8 @@ static void a_host_takes_only_programs_of_its_architecture(void **state)
     package_set_close(&kept);
 }
 
-static void up_gets_a_new_context_only_if_the_context_is_at_fault(void **state)
+static void up_gets_a_new_context_only_if_the_context_is_at_fault(void **)
 {
-    (void)state;
     const struct context context = {.schedulers = (char *[]){"10.0.0.1:7400"},
                                     .schedulers_count = 1};
     struct up_known k = {.cluster = "prod", .context = &context, .context_ca = CA};
@@ -331,9 +316,8 @@ static void up_gets_a_new_context_only_if_the_context_is_at_fault(void **state)
     refused(up_plan_start(&hosts, &k, &plan, &msg), "belongs to another cluster");
 }
 
-static void up_bars_what_an_operator_has_ended(void **state)
+static void up_bars_what_an_operator_has_ended(void **)
 {
-    (void)state;
     struct record revoked[] = {
         ROW(F("revoked", "agent/erased")),
         ROW(F("revoked", "agent/reused"), F("except_family", "4000000000000001")),
@@ -362,9 +346,8 @@ static void up_bars_what_an_operator_has_ended(void **state)
 
 /* ---- upgrade ---- */
 
-static void an_upgrade_begins_with_what_is_down_and_ends_with_gateways(void **state)
+static void an_upgrade_begins_with_what_is_down_and_ends_with_gateways(void **)
 {
-    (void)state;
     struct record members[] = {ROW(F("name", "s1"), F("answered", "true"), F("leader", "true")),
                                ROW(F("name", "s2"), F("answered", "true")), ROW(F("name", "s3"))};
     struct record nodes[] = {ROW(F("name", "a"), F("state", "ready")),
@@ -386,9 +369,8 @@ static void an_upgrade_begins_with_what_is_down_and_ends_with_gateways(void **st
     assert_int_equal(host("n2")->stage, STAGE_FIRST_NODE);
 }
 
-static void an_upgrade_tests_a_node_that_is_not_reserved(void **state)
+static void an_upgrade_tests_a_node_that_is_not_reserved(void **)
 {
-    (void)state;
     struct record nodes[] = {ROW(F("name", "n1"), F("state", "ready"), F("reserved_for", "ml")),
                              ROW(F("name", "n2"), F("state", "ready"))};
     hosts_add("n1,n2", HOST_AGENT);
@@ -397,9 +379,8 @@ static void an_upgrade_tests_a_node_that_is_not_reserved(void **state)
     assert_int_equal(host("n2")->stage, STAGE_FIRST_NODE);
 }
 
-static void pools_replace_only_machines_of_another_build(void **state)
+static void pools_replace_only_machines_of_another_build(void **)
 {
-    (void)state;
     struct record nodes[] = {ROW(F("name", "new"), F("build", "0.1.0+2")),
                              ROW(F("name", "old"), F("build", "0.1.0"))};
     hosts_add("new,old", HOST_AGENT);
@@ -439,9 +420,8 @@ static struct status upgrade_check(struct running r, unsigned reads)
                               &(struct records)RECORDS(nodes), &p, &msg);
 }
 
-static void an_upgrade_takes_a_finalized_cluster_of_the_oldest_release(void **state)
+static void an_upgrade_takes_a_finalized_cluster_of_the_oldest_release(void **)
 {
-    (void)state;
     const struct running cases[] = {
         {.version = "21"},
         {.follower_speaks = ""}, /* It is down. */
@@ -453,9 +433,8 @@ static void an_upgrade_takes_a_finalized_cluster_of_the_oldest_release(void **st
     }
 }
 
-static void an_upgrade_refuses_what_is_older_and_names_both_ways(void **state)
+static void an_upgrade_refuses_what_is_older_and_names_both_ways(void **)
 {
-    (void)state;
     const struct {
         struct running running;
         const char *says;
@@ -479,9 +458,8 @@ static void an_upgrade_refuses_what_is_older_and_names_both_ways(void **state)
     }
 }
 
-static void a_rollback_works_until_the_upgrade_is_finalized(void **state)
+static void a_rollback_works_until_the_upgrade_is_finalized(void **)
 {
-    (void)state;
     struct running r = {.leader_speaks = "21-22", .follower_speaks = "21-22"};
     assert_int_equal(upgrade_check(r, 21).code, STATUS_OK);
     refused(upgrade_check(r, 20), "cannot downgrade");

@@ -48,10 +48,8 @@ const struct clock *stub_clock_real(void)
 }
 
 /* The kit's state is not a real one, so it is not rehearsed. */
-bool stub_backup_examine(struct cli *cli, const char *path, struct backup_file *file, int *code)
+bool stub_backup_examine(struct cli *, const char *, struct backup_file *file, int *code)
 {
-    (void)cli;
-    (void)path;
     struct buffer bytes = {};
     struct errmsg msg;
     char name[32];
@@ -71,26 +69,17 @@ struct client *stub_cli_connect(struct cli *cli, int *code)
     return (struct client *)(void *)cli; /* Only the stubs get it. */
 }
 
-bool stub_cli_records(struct cli *cli, struct client *c, const char *what, const char *name,
-                      struct arena *a, struct records *out, int *code)
+bool stub_cli_records(struct cli *, struct client *, const char *, const char *, struct arena *,
+                      struct records *out, int *code)
 {
-    (void)cli;
-    (void)c;
-    (void)what;
-    (void)name;
-    (void)a;
     *out = (struct records){.rows_count = 0};
     *code = CLI_DONE;
     return true;
 }
 
-bool stub_cli_ask(struct cli *cli, struct client *c, const struct message *m, uint32_t timeout_ms,
-                  struct arena *a, struct message *answer, int *code)
+bool stub_cli_ask(struct cli *, struct client *, const struct message *m, uint32_t, struct arena *,
+                  struct message *answer, int *code)
 {
-    (void)cli;
-    (void)c;
-    (void)timeout_ms;
-    (void)a;
     const size_t at = strlen(f.sent);
     assert_true(at + 1 < sizeof f.sent);
     if (f.moves_at != NULL && strcmp(f.sent, f.moves_at) == 0) {
@@ -107,35 +96,27 @@ bool stub_cli_ask(struct cli *cli, struct client *c, const struct message *m, ui
     return true;
 }
 
-const char *stub_client_server(const struct client *c)
+const char *stub_client_server(const struct client *)
 {
-    (void)c;
     return f.leader;
 }
 
-const char *stub_client_address(const struct client *c, size_t i)
+const char *stub_client_address(const struct client *c, size_t)
 {
-    (void)i;
     return stub_client_server(c);
 }
 
-const char *stub_client_cluster(const struct client *c)
+const char *stub_client_cluster(const struct client *)
 {
-    (void)c;
     return KIT_CLUSTER;
 }
 
-void stub_client_close(struct client *c)
+void stub_client_close(struct client *)
 {
-    (void)c;
 }
 
-void stub_restore_advice_print(FILE *to, struct client *c, enum restore_kind kind, uint64_t made_ms)
+void stub_restore_advice_print(FILE *, struct client *, enum restore_kind, uint64_t)
 {
-    (void)to;
-    (void)c;
-    (void)kind;
-    (void)made_ms;
 }
 
 static const char *restore(void **state, uint64_t put_ms, const char *moves_at)

@@ -63,13 +63,9 @@ struct status client_answer_status(const struct message *answer, const char **me
     return status_of(status_from_wire(own ? answer->call_reply.code : answer->outcome.code));
 }
 
-struct status client_ask(struct client *c, const struct message *m, uint32_t timeout_ms,
-                         struct arena *a, struct message *answer, struct errmsg *msg)
+struct status client_ask(struct client *, const struct message *m, uint32_t, struct arena *,
+                         struct message *answer, struct errmsg *)
 {
-    (void)c;
-    (void)timeout_ms;
-    (void)a;
-    (void)msg;
     assert_int_equal(m->type, MESSAGE_OUTCOME_QUERY);
     answer_next(answer);
     return status_ok();
@@ -78,9 +74,8 @@ struct status client_ask(struct client *c, const struct message *m, uint32_t tim
 static bool gateway;
 static uint32_t widths[2]; /* with a gateway: how many were asked at once, in the first rounds */
 
-bool client_has_gateway(const struct client *c)
+bool client_has_gateway(const struct client *)
 {
-    (void)c;
     return gateway;
 }
 
@@ -103,10 +98,8 @@ static void rounds_run(const struct client_load *load)
 }
 
 /* One in flight, or with a gateway as many as the load gives. */
-struct status client_load_run(struct client *c, const struct client_load *load, struct errmsg *msg)
+struct status client_load_run(struct client *, const struct client_load *load, struct errmsg *)
 {
-    (void)c;
-    (void)msg;
     struct message m, answer;
     enum client_fill filled;
     if (gateway) {
@@ -121,31 +114,22 @@ struct status client_load_run(struct client *c, const struct client_load *load, 
     return status_ok();
 }
 
-void client_pause(struct client *c, uint32_t ms)
+void client_pause(struct client *, uint32_t)
 {
-    (void)c;
-    (void)ms;
 }
 
-void client_close(struct client *c)
+void client_close(struct client *)
 {
-    (void)c;
 }
 
-struct client *cli_connect(struct cli *cli, int *code)
+struct client *cli_connect(struct cli *cli, int *)
 {
-    (void)code;
     return (struct client *)cli; /* Never looked into. */
 }
 
-struct status cli_records_query(struct client *c, struct query q, struct arena *a,
-                                struct records *out, struct errmsg *msg)
+struct status cli_records_query(struct client *, struct query, struct arena *, struct records *,
+                                struct errmsg *)
 {
-    (void)c;
-    (void)q;
-    (void)a;
-    (void)out;
-    (void)msg;
     fail_msg("nothing else is asked");
     return status_of(STATUS_INTERNAL);
 }
@@ -165,9 +149,8 @@ static int one(uint64_t wait_ms, bool *told)
     return outcome_print(&cli, NULL, (struct id128){1, 2}, wait_ms, false, told);
 }
 
-static void a_wait_goes_on_while_the_answer_passes(void **state)
+static void a_wait_goes_on_while_the_answer_passes(void **)
 {
-    (void)state;
     const struct turn all[] = {queued, unheld, full, ended};
     bool told = false;
     script(all, 4);
@@ -176,9 +159,8 @@ static void a_wait_goes_on_while_the_answer_passes(void **state)
     assert_true(told);
 }
 
-static void without_a_wait_the_first_answer_counts(void **state)
+static void without_a_wait_the_first_answer_counts(void **)
 {
-    (void)state;
     bool told = true;
     script(&unheld, 1);
     assert_int_not_equal(one(0, &told), CLI_DONE);
@@ -186,9 +168,8 @@ static void without_a_wait_the_first_answer_counts(void **state)
     assert_false(told);
 }
 
-static void an_unknown_id_is_not_waited_for(void **state)
+static void an_unknown_id_is_not_waited_for(void **)
 {
-    (void)state;
     bool told = true;
     script(&unknown, 1);
     assert_int_equal(one(WAIT_MS_ALWAYS, &told), cli_exit_code(STATUS_NOT_FOUND));
@@ -196,9 +177,8 @@ static void an_unknown_id_is_not_waited_for(void **state)
     assert_false(told);
 }
 
-static void the_longest_timeout_waits(void **state)
+static void the_longest_timeout_waits(void **)
 {
-    (void)state;
     const struct turn all[] = {queued, queued, ended};
     char *args[] = {(char *)(uintptr_t)"v-00000000000000000000000001"};
     struct cli cli = {.options = {.wait = 1, .timeout = (char *)(uintptr_t)"18446744073709551s"},
@@ -223,9 +203,8 @@ static int many(bool *told)
     return code;
 }
 
-static void a_wait_for_many_goes_on_while_answers_pass(void **state)
+static void a_wait_for_many_goes_on_while_answers_pass(void **)
 {
-    (void)state;
     const struct turn all[] = {queued, unheld, full, ended};
     bool told = false;
     script(all, 4);
@@ -234,9 +213,8 @@ static void a_wait_for_many_goes_on_while_answers_pass(void **state)
     assert_true(told);
 }
 
-static void a_wait_for_many_ends_when_nobody_answers(void **state)
+static void a_wait_for_many_ends_when_nobody_answers(void **)
 {
-    (void)state;
     const struct turn all[] = {ended, queued, nobody};
     bool told = true;
     script(all, 3);
@@ -245,9 +223,8 @@ static void a_wait_for_many_ends_when_nobody_answers(void **state)
     assert_false(told);
 }
 
-static void a_gateway_is_asked_for_few_outputs_until_they_prove_small(void **state)
+static void a_gateway_is_asked_for_few_outputs_until_they_prove_small(void **)
 {
-    (void)state;
     struct cli cli = {.json = false};
     struct id_list ids = {};
     bool told = false;

@@ -33,14 +33,11 @@ const struct clock *__wrap_clock_real(void)
     return &test_clock.clock;
 }
 
-struct status __wrap_cli_records_query(struct client *c, struct query q, struct arena *a,
-                                       struct records *out, struct errmsg *msg)
+struct status __wrap_cli_records_query(struct client *, struct query q, struct arena *,
+                                       struct records *out, struct errmsg *)
 {
     static struct pair spec = {.key = "spec", .value = spec_hex};
     static struct record row = {.fields = &spec, .fields_count = 1};
-    (void)c;
-    (void)a;
-    (void)msg;
     (void)snprintf(asked, sizeof asked, "%s", q.name);
     queries++;
     *out = (struct records){.rows = &row, .rows_count = 1};
@@ -48,9 +45,8 @@ struct status __wrap_cli_records_query(struct client *c, struct query q, struct 
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
-static void a_long_build_keeps_using_its_finished_layers(void **state)
+static void a_long_build_keeps_using_its_finished_layers(void **)
 {
-    (void)state;
     clock_virtual_init(&test_clock, 0);
     struct image_spec image = step_image_planned;
     image.digest.v[0] = 7;

@@ -13,9 +13,8 @@
 
 #define COUNT(list) (sizeof(list) / sizeof((list)[0]))
 
-static void each_input_changes_the_key(void **state)
+static void each_input_changes_the_key(void **)
 {
-    (void)state;
     static const char *const words[] = {"a", "b", "ab"};
     static const struct step steps[] = {{.kind = STEP_RUN},
                                         {.kind = STEP_COPY},
@@ -52,9 +51,8 @@ static void each_input_changes_the_key(void **state)
     }
 }
 
-static void the_line_the_sizes_and_the_configuration_repeat_no_step(void **state)
+static void the_line_the_sizes_and_the_configuration_repeat_no_step(void **)
 {
-    (void)state;
     struct image_spec configs[] = {{.workdir = "/a"}, {.workdir = "/b"}};
     const struct step steps[] = {{.where = "Dockerfile:2"}, {.where = "Dockerfile:3", .user = ""}};
     for (size_t count = 0; count <= 1; count++) {
@@ -66,9 +64,8 @@ static void the_line_the_sizes_and_the_configuration_repeat_no_step(void **state
     }
 }
 
-static void a_directory_joins_the_next_step_unless_that_has_mounts(void **state)
+static void a_directory_joins_the_next_step_unless_that_has_mounts(void **)
 {
-    (void)state;
     const struct step steps[] = {{.kind = STEP_COPY},
                                  {.kind = STEP_DIRECTORY},
                                  {.kind = STEP_RUN},
@@ -80,9 +77,8 @@ static void a_directory_joins_the_next_step_unless_that_has_mounts(void **state)
     assert_int_equal(step_layer_span(steps + 3, 2), 1);
 }
 
-static void other_needs_get_another_builder(void **state)
+static void other_needs_get_another_builder(void **)
 {
-    (void)state;
     struct function_spec needs = {.builds_for = "shop/cart"};
     struct name plain, with_gpu;
     assert_int_equal(step_needs_name(&needs, &plain, NULL).code, STATUS_OK);
@@ -101,9 +97,8 @@ static void other_needs_get_another_builder(void **state)
     assert_int_equal(step_needs_name(&needs, &plain, NULL).code, STATUS_INVALID);
 }
 
-static void a_cache_belongs_to_one_function(void **state)
+static void a_cache_belongs_to_one_function(void **)
 {
-    (void)state;
     char cache[2 * NAME_BYTES_MAX];
     const struct name shared = step_needs_cache("shop/skep.build", "shop/cart");
     const struct name own = step_needs_cache("shop/cart", "shop/cart");

@@ -93,16 +93,14 @@ static bool has_word(const char *text, const char *word)
     return false;
 }
 
-static void group_help_says_how_to_reserve_nodes(void **state)
+static void group_help_says_how_to_reserve_nodes(void **)
 {
-    (void)state;
     assert_true(has_word(help_of(NULL, "node"), "namespace.NAME.nodes"));
     assert_true(has_word(help_of(NULL, "namespace"), "namespace.NAME.confined"));
 }
 
-static void each_example_parses_as_its_command_and_as_its_alias(void **state)
+static void each_example_parses_as_its_command_and_as_its_alias(void **)
 {
-    (void)state;
     for (EACH_ROW(row)) {
         const struct verb_row *v = syntax_resolve(row);
         require(v->example != NULL && v->example[0] != '\0', v, "no example");
@@ -116,9 +114,8 @@ static void each_example_parses_as_its_command_and_as_its_alias(void **state)
     }
 }
 
-static void each_command_of_the_security_promises_parses(void **state)
+static void each_command_of_the_security_promises_parses(void **)
 {
-    (void)state;
     FILE *page = fopen(PROMISES_PAGE, "re");
     assert_non_null(page);
     char line[TEXT_BYTES];
@@ -140,9 +137,8 @@ static void each_command_of_the_security_promises_parses(void **state)
     assert_true(commands >= 20);
 }
 
-static void each_command_does_something_and_can_be_confirmed(void **state)
+static void each_command_does_something_and_can_be_confirmed(void **)
 {
-    (void)state;
     for (EACH_ROW(row)) {
         const struct verb_row *v = syntax_resolve(row);
         const struct cli_request *r = &v->request;
@@ -154,9 +150,8 @@ static void each_command_does_something_and_can_be_confirmed(void **state)
     }
 }
 
-static void each_option_has_a_text_and_takes_effect(void **state)
+static void each_option_has_a_text_and_takes_effect(void **)
 {
-    (void)state;
     for (EACH_ROW(v)) {
         const struct verb_option *o;
         for (size_t i = 0; (o = syntax_option(v, i)) != NULL; i++) {
@@ -173,9 +168,8 @@ static void each_option_has_a_text_and_takes_effect(void **state)
     }
 }
 
-static void each_field_belongs_to_an_option(void **state)
+static void each_field_belongs_to_an_option(void **)
 {
-    (void)state;
     for (size_t i = 0; option_fields[i].name != NULL; i++) {
         bool used = false;
         for (EACH_ROW(v)) {
@@ -190,9 +184,8 @@ static void each_field_belongs_to_an_option(void **state)
     }
 }
 
-static void the_help_of_each_command_has_its_options_and_its_example(void **state)
+static void the_help_of_each_command_has_its_options_and_its_example(void **)
 {
-    (void)state;
     for (EACH_ROW(row)) {
         const struct verb_row *v = syntax_resolve(row);
         const char *help = help_of(v, NULL);
@@ -208,9 +201,8 @@ static void the_help_of_each_command_has_its_options_and_its_example(void **stat
     }
 }
 
-static void the_overview_is_short_and_reaches_every_command(void **state)
+static void the_overview_is_short_and_reaches_every_command(void **)
 {
-    (void)state;
     assert_in_range(lines_of(help_of(NULL, NULL)), 1, OVERVIEW_LINES_MAX);
     for (EACH_ROW(row)) {
         const struct verb_row *v = syntax_resolve(row);
@@ -226,9 +218,8 @@ static void the_overview_is_short_and_reaches_every_command(void **state)
     }
 }
 
-static void the_overview_describes_each_noun(void **state)
+static void the_overview_describes_each_noun(void **)
 {
-    (void)state;
     const char *overview = help_of(NULL, NULL);
     for (EACH_ROW(v)) {
         if (v != syntax_first(v->noun) || v->alias_of != NULL) {
@@ -239,9 +230,8 @@ static void the_overview_describes_each_noun(void **state)
     }
 }
 
-static void the_help_leads_with_a_python_file(void **state)
+static void the_help_leads_with_a_python_file(void **)
 {
-    (void)state;
     assert_non_null(strstr(help_of(NULL, NULL), "  skep dev --detach\n  skep deploy search.py\n"));
     assert_non_null(strstr(help_of(syntax_find("deploy", NULL), NULL), "skep.App"));
     const char *run = help_of(syntax_find("run", NULL), NULL);
@@ -250,9 +240,8 @@ static void the_help_leads_with_a_python_file(void **state)
     assert_non_null(strstr(run, "private"));
 }
 
-static void old_and_usual_names_send_the_same_request(void **state)
+static void old_and_usual_names_send_the_same_request(void **)
 {
-    (void)state;
     static const char *const rows[][3] = {
         {"skep token end ci", "skep token revoke ci", "api_token.end"},
         {"skep access end 7", "skep access revoke 7", "access.end"},
@@ -276,9 +265,8 @@ static void old_and_usual_names_send_the_same_request(void **state)
     }
 }
 
-static void options_and_a_second_argument_become_arguments_of_the_action(void **state)
+static void options_and_a_second_argument_become_arguments_of_the_action(void **)
 {
-    (void)state;
     static const char *const rows[][2] = {
         {"skep node cordon n1", "reason=;"},
         {"skep --reason a node cordon n1 --reason 'b c'", "reason=b c;"},
@@ -302,9 +290,8 @@ static void options_and_a_second_argument_become_arguments_of_the_action(void **
     }
 }
 
-static void old_and_usual_options_set_the_same_fields(void **state)
+static void old_and_usual_options_set_the_same_fields(void **)
 {
-    (void)state;
     struct parsed p;
     assert_int_equal(parse_line(&p, "skep logs -f greet -n 20"), CLI_DONE);
     assert_true(p.cli.options.follow != 0 && p.cli.options.lines == 20);
@@ -368,9 +355,8 @@ static int parse_named(struct parsed *p, const struct verb_row *v, const char *f
     return parse_line(p, line);
 }
 
-static void name_with_in_means_the_name_in_that_namespace(void **state)
+static void name_with_in_means_the_name_in_that_namespace(void **)
 {
-    (void)state;
     for (EACH_ROW(row)) {
         const struct verb_row *v = syntax_resolve(row);
         require(!is_namespaced(v) || (v->flags & QUALIFIED) != 0, v, "does not take --in");
@@ -397,9 +383,8 @@ static void name_with_in_means_the_name_in_that_namespace(void **state)
     }
 }
 
-static void in_qualifies_function_and_leaves_ids_alone(void **state)
+static void in_qualifies_function_and_leaves_ids_alone(void **)
 {
-    (void)state;
     struct parsed p;
     assert_int_equal(parse_line(&p, "skep dead redrive --function cart --in shop"), CLI_DONE);
     assert_string_equal(p.cli.options.function, "shop/cart");
@@ -421,9 +406,8 @@ static void in_qualifies_function_and_leaves_ids_alone(void **state)
 
 /* The leader answers these queries with a limited number of rows. e2e_selection tries each
  * function. */
-static void each_limited_list_is_paged_or_says_that_it_is_cut(void **state)
+static void each_limited_list_is_paged_or_says_that_it_is_cut(void **)
 {
-    (void)state;
     for (EACH_ROW(v)) {
         const bool limited =
             v->request.query != NULL &&
@@ -434,9 +418,8 @@ static void each_limited_list_is_paged_or_says_that_it_is_cut(void **state)
     }
 }
 
-static void asking_for_help_never_runs_the_command(void **state)
+static void asking_for_help_never_runs_the_command(void **)
 {
-    (void)state;
     static const char *const lines[] = {"skep help node cordon n1 --reason", "skep help dev --data",
                                         "skep help node drain --"};
     for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {

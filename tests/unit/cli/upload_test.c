@@ -16,10 +16,9 @@ static unsigned refusals, uploads;
 struct status __wrap_client_ask(struct client *c, const struct message *m, uint32_t timeout_ms,
                                 struct arena *a, struct message *answer, struct errmsg *msg);
 
-struct status __wrap_client_ask(struct client *c, const struct message *m, uint32_t timeout_ms,
-                                struct arena *a, struct message *answer, struct errmsg *msg)
+struct status __wrap_client_ask(struct client *, const struct message *, uint32_t, struct arena *,
+                                struct message *answer, struct errmsg *)
 {
-    (void)c, (void)m, (void)timeout_ms, (void)a, (void)msg;
     enum status_code code = uploads <= refusals ? STATUS_CONFLICT : STATUS_OK;
     *answer = (struct message){
         .type = MESSAGE_REPLY,
@@ -28,9 +27,8 @@ struct status __wrap_client_ask(struct client *c, const struct message *m, uint3
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
-static bool upload(void *data, int *code)
+static bool upload(void *, int *code)
 {
-    (void)data;
     *code = CLI_DONE;
     uploads++;
     return true;
@@ -50,9 +48,8 @@ static bool deploy(const char *refused_with, unsigned times)
     return done;
 }
 
-static void a_leader_that_lacks_chunks_gets_them_again(void **state)
+static void a_leader_that_lacks_chunks_gets_them_again(void **)
 {
-    (void)state;
     static const char code[] = "upload_incomplete";
     detail = bytes_of(code, sizeof code - 1);
     assert_true(deploy("chunks are missing", 1));
@@ -61,9 +58,8 @@ static void a_leader_that_lacks_chunks_gets_them_again(void **state)
     detail = bytes_of(NULL, 0);
 }
 
-static void another_conflict_is_final(void **state)
+static void another_conflict_is_final(void **)
 {
-    (void)state;
     assert_false(deploy("function f already exists", 1));
     assert_int_equal(uploads, 1);
 }

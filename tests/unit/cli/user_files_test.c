@@ -27,7 +27,7 @@ static void expect_said(FILE *f, const char *text)
     }
 }
 
-static void additions_to_a_secret_are_named(void **state)
+static void additions_to_a_secret_are_named(void **)
 {
     static const struct {
         struct bytes value;
@@ -54,7 +54,6 @@ static void additions_to_a_secret_are_named(void **state)
         {BYTES("\"horse\"\n"), "quotes"},
         {BYTES("caf\xe9"), "not UTF-8"},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         FILE *f = listen_open();
         secret_text_warn(f, rows[i].value);
@@ -94,7 +93,7 @@ static const char *payloads_of(const char *input, FILE *to)
     return all;
 }
 
-static void each_takes_one_payload_per_line_or_says_why_not(void **state)
+static void each_takes_one_payload_per_line_or_says_why_not(void **)
 {
     static const char *const rows[][3] = {
         {"", "", ""},
@@ -113,7 +112,6 @@ static void each_takes_one_payload_per_line_or_says_why_not(void **state)
         {"a\n\xef\xbb\xbfz\n", "a|\xef\xbb\xbfz|",
          "line 2: a carriage return, Ctrl-Z or byte-order mark"},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         FILE *f = listen_open();
         assert_string_equal(payloads_of(rows[i][0], f), rows[i][1]);
@@ -133,7 +131,7 @@ static void expect_warning(const struct folder *f, struct schedule_spec *schedul
     expect_said(to, text);
 }
 
-static void a_deploy_under_gvisor_names_the_volumes_without_locks(void **state)
+static void a_deploy_under_gvisor_names_the_volumes_without_locks(void **)
 {
     struct volume_use volumes[] = {
         {.path = "/read", .shared = "a"},
@@ -148,7 +146,6 @@ static void a_deploy_under_gvisor_names_the_volumes_without_locks(void **state)
     } rows[] = {{"gvisor", 4, "file locks in /cache, /shared, /host do not"},
                 {"gvisor", 1, ""},
                 {"cell", 4, ""}};
-    (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         const struct function_spec spec = {.runtime = "c",
                                            .isolation = rows[i].isolation,
@@ -160,10 +157,9 @@ static void a_deploy_under_gvisor_names_the_volumes_without_locks(void **state)
     }
 }
 
-static void a_deploy_names_secret_files_until_a_rule_decides(void **state)
+static void a_deploy_names_secret_files_until_a_rule_decides(void **)
 {
     struct folder f;
-    (void)state;
     folder_open(&f);
     text_put(&f, ".env.example", "A=");
     text_put(&f, "ca.pem", "-----BEGIN CERTIFICATE-----\n");
@@ -181,11 +177,10 @@ static void a_deploy_names_secret_files_until_a_rule_decides(void **state)
     folder_close(&f);
 }
 
-static void a_deploy_says_that_every_has_no_zone(void **state)
+static void a_deploy_says_that_every_has_no_zone(void **)
 {
     struct folder f;
     struct schedule_spec k = {.name = "a", .cron = "@daily", .timezone = "Asia/Tokyo"};
-    (void)state;
     folder_open(&f);
     expect_warning(&f, &k, "");
     k.cron = "@every 24h";
@@ -193,9 +188,8 @@ static void a_deploy_says_that_every_has_no_zone(void **state)
     folder_close(&f);
 }
 
-static void a_deploy_says_that_a_rate_limits_no_web_request(void **state)
+static void a_deploy_says_that_a_rate_limits_no_web_request(void **)
 {
-    (void)state;
     for (unsigned web = 0; web <= 1; web++) {
         const struct function_spec spec = {.runtime = "c", .web = web != 0, .rate_milli = 1000};
         FILE *to = listen_open();
@@ -204,12 +198,11 @@ static void a_deploy_says_that_a_rate_limits_no_web_request(void **state)
     }
 }
 
-static void watch_sees_uploaded_files_the_manifest_and_the_payload(void **state)
+static void watch_sees_uploaded_files_the_manifest_and_the_payload(void **)
 {
     struct folder f;
     const struct source_scope unknown = {};
     char payload[PATH_BYTES], log[PATH_BYTES];
-    (void)state;
     folder_open(&f);
     folder_put(&f, "lib");
     text_put(&f, ".skepignore", "*.json\nskep.yaml\n");
@@ -239,9 +232,8 @@ static void watch_sees_uploaded_files_the_manifest_and_the_payload(void **state)
     folder_close(&f);
 }
 
-static void watch_sees_only_what_a_dockerfile_reads(void **state)
+static void watch_sees_only_what_a_dockerfile_reads(void **)
 {
-    (void)state;
     struct folder f;
     folder_open(&f);
     folder_put(&f, "src");

@@ -19,9 +19,8 @@ static void expect_read(const void *data, size_t size)
     assert_string_equal(f.ca, "\u00e9\U0001F600");
 }
 
-static void each_encoding_gives_the_same_fields(void **state)
+static void each_encoding_gives_the_same_fields(void **)
 {
-    (void)state;
     static const char narrow[] =
         "\ufeff{\"url\": \" https://a \", \"ca\": \"\u00e9\U0001F600\"}\r\n";
     static const char16_t wide[] =
@@ -38,9 +37,8 @@ static void each_encoding_gives_the_same_fields(void **state)
     }
 }
 
-static void a_refusal_names_its_cause_but_not_the_token(void **state)
+static void a_refusal_names_its_cause_but_not_the_token(void **)
 {
-    (void)state;
     static const char *const rows[][2] = {{"", "the file is empty"},
                                           {"\xff\xfe", "the file is empty"},
                                           {"7", "not a JSON object"},

@@ -32,9 +32,8 @@ static uint64_t largest_layer(const struct weight_model *m)
     return largest;
 }
 
-static void a_model_is_split_only_above_the_size_of_a_layer(void **state)
+static void a_model_is_split_only_above_the_size_of_a_layer(void **)
 {
-    (void)state;
     struct weight_file files[3];
     struct weight_model m = model_of(files, 2, 8 * GIB - 500);
     weight_split(&m, 1, MODELS, WEIGHT_LAYER_BYTES);
@@ -45,9 +44,8 @@ static void a_model_is_split_only_above_the_size_of_a_layer(void **state)
     assert_true(files[0].layer == 0 && files[1].layer == 1 && files[2].layer == 1);
 }
 
-static void a_larger_file_has_a_layer_of_its_own(void **state)
+static void a_larger_file_has_a_layer_of_its_own(void **)
 {
-    (void)state;
     struct weight_file files[4];
     struct weight_model m = model_of(files, 3, GIB);
     files[2].bytes = 40 * GIB;
@@ -60,9 +58,8 @@ static void a_larger_file_has_a_layer_of_its_own(void **state)
     assert_true(m.layers == 1 && files[2].layer == 0);
 }
 
-static void layers_grow_until_the_model_fits(void **state)
+static void layers_grow_until_the_model_fits(void **)
 {
-    (void)state;
     struct weight_file files[SHARDS_MAX];
     struct weight_model m = model_of(files, 163, 4 * GIB); /* 700 GB */
     weight_split(&m, 1, MODELS, WEIGHT_LAYER_BYTES);
@@ -74,9 +71,8 @@ static void layers_grow_until_the_model_fits(void **state)
     assert_true(m.layers > MODELS && largest_layer(&m) < IMAGE_BYTES_MAX);
 }
 
-static void small_models_leave_layers_for_a_large_model(void **state)
+static void small_models_leave_layers_for_a_large_model(void **)
 {
-    (void)state;
     struct weight_file small[2], large[21];
     struct weight_model all[MODELS + 1];
     for (size_t i = 0; i < MODELS; i++) {
@@ -87,9 +83,8 @@ static void small_models_leave_layers_for_a_large_model(void **state)
     assert_int_equal(largest_layer(&all[MODELS]), WEIGHT_LAYER_BYTES);
 }
 
-static void the_smallest_parts_are_merged(void **state)
+static void the_smallest_parts_are_merged(void **)
 {
-    (void)state;
     static const char *const names[] = {"a", "b", "c", "d"};
     static const uint64_t sizes[] = {9, 1, 8, 2};
     struct project p = {.arena = {}};
@@ -109,9 +104,8 @@ static void the_smallest_parts_are_merged(void **state)
     arena_close(&p.arena);
 }
 
-static void a_lock_is_read_with_and_without_sizes(void **state)
+static void a_lock_is_read_with_and_without_sizes(void **)
 {
-    (void)state;
     struct project p = {.arena = {}};
     struct build b = {.project = &p};
     struct model_section s;
@@ -128,9 +122,8 @@ static void a_lock_is_read_with_and_without_sizes(void **state)
     arena_close(&p.arena);
 }
 
-static void sizes_must_match_the_files(void **state)
+static void sizes_must_match_the_files(void **)
 {
-    (void)state;
     static const char *const rests[] = {"",
                                         "  content 1 - other\n",
                                         "  content 1 - z\n  content 1 - z\n",
@@ -148,9 +141,8 @@ static void sizes_must_match_the_files(void **state)
     arena_close(&p.arena);
 }
 
-static void a_merge_conflict_keeps_the_commit_but_no_partial_list(void **state)
+static void a_merge_conflict_keeps_the_commit_but_no_partial_list(void **)
 {
-    (void)state;
     static const char *const markers[] = {"<<<<<<< HEAD", "||||||| base", "=======", ">>>>>>> b"};
     struct project p = {.arena = {}};
     struct build b = {.project = &p};

@@ -10,9 +10,8 @@
 
 #include <cmocka.h>
 
-static void memory_is_aligned_and_apart(void **state)
+static void memory_is_aligned_and_apart(void **)
 {
-    (void)state;
     struct arena a = {};
     unsigned char *p[200];
     for (size_t i = 0; i < 200; i++) {
@@ -30,9 +29,8 @@ static void memory_is_aligned_and_apart(void **state)
     arena_close(&a);
 }
 
-static void blocks_larger_than_ordinary_are_served(void **state)
+static void blocks_larger_than_ordinary_are_served(void **)
 {
-    (void)state;
     struct arena a = {};
     char *small = arena_text(&a, "small", 5);
     unsigned char *big = arena_alloc(&a, 10 * ARENA_BLOCK_BYTES);
@@ -42,9 +40,8 @@ static void blocks_larger_than_ordinary_are_served(void **state)
     arena_close(&a);
 }
 
-static void zalloc_clears_used_memory(void **state)
+static void zalloc_clears_used_memory(void **)
 {
-    (void)state;
     struct arena a = {};
     memset(arena_alloc(&a, 4096), 0xFF, 4096);
     arena_reset(&a);
@@ -56,9 +53,8 @@ static void zalloc_clears_used_memory(void **state)
     arena_close(&a);
 }
 
-static void overflowing_count_is_refused(void **state)
+static void overflowing_count_is_refused(void **)
 {
-    (void)state;
     struct arena a = {};
     assert_null(arena_zalloc(&a, SIZE_MAX / 2, 3));
     assert_null(arena_alloc(&a, SIZE_MAX));
@@ -66,9 +62,8 @@ static void overflowing_count_is_refused(void **state)
     arena_close(&a);
 }
 
-static void limit_at_its_boundary(void **state)
+static void limit_at_its_boundary(void **)
 {
-    (void)state;
     struct arena a = {.bytes_max = 1024};
     assert_non_null(arena_alloc(&a, 512));
     assert_non_null(arena_alloc(&a, 512));
@@ -81,9 +76,8 @@ static void limit_at_its_boundary(void **state)
 }
 
 /* A message of very many tiny texts may not take more than the limit either. */
-static void limit_counts_what_alignment_adds(void **state)
+static void limit_counts_what_alignment_adds(void **)
 {
-    (void)state;
     struct arena a = {.bytes_max = 1024};
     for (int i = 0; i < 64; i++) {
         assert_non_null(arena_alloc(&a, 1));
@@ -92,9 +86,8 @@ static void limit_counts_what_alignment_adds(void **state)
     arena_close(&a);
 }
 
-static void text_is_copied_with_a_nul(void **state)
+static void text_is_copied_with_a_nul(void **)
 {
-    (void)state;
     struct arena a = {};
     char from[] = "abcdef";
     char *text = arena_text(&a, from, 3);
@@ -104,9 +97,8 @@ static void text_is_copied_with_a_nul(void **state)
     arena_close(&a);
 }
 
-static void reset_keeps_one_block_for_the_next_use(void **state)
+static void reset_keeps_one_block_for_the_next_use(void **)
 {
-    (void)state;
     struct arena a = {};
     for (int i = 0; i < 100; i++) {
         assert_non_null(arena_alloc(&a, 1000));
@@ -119,9 +111,8 @@ static void reset_keeps_one_block_for_the_next_use(void **state)
     arena_close(&a);
 }
 
-static void out_of_memory_leaves_what_was_there(void **state)
+static void out_of_memory_leaves_what_was_there(void **)
 {
-    (void)state;
     struct arena a = {};
     mem_fault(0, 1);
     assert_null(arena_alloc(&a, 10));

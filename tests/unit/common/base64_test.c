@@ -17,9 +17,8 @@ static bool decodes_to(const char *text, const char *data)
            bytes_equal(bytes_of(out, size), bytes_of(data, strlen(data)));
 }
 
-static void the_vectors_of_the_rfc_go_both_ways(void **state)
+static void the_vectors_of_the_rfc_go_both_ways(void **)
 {
-    (void)state;
     static const char *const rows[][2] = {
         {"", ""}, {"f", "Zg=="}, {"fo", "Zm8="}, {"foo", "Zm9v"}, {"foobar", "Zm9vYmFy"}};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
@@ -32,18 +31,16 @@ static void the_vectors_of_the_rfc_go_both_ways(void **state)
     }
 }
 
-static void other_forms_are_read_and_wrong_texts_are_not(void **state)
+static void other_forms_are_read_and_wrong_texts_are_not(void **)
 {
-    (void)state;
     assert_true(decodes_to("-_\r\n8", "\xfb\xff"));
     assert_false(decodes_to("Zm9vY", "foo"));
     assert_false(decodes_to("Zg==Zg", "ff"));
     assert_false(decodes_to("Z g", "f"));
 }
 
-static void only_the_strict_decoder_refuses_what_may_be_cut(void **state)
+static void only_the_strict_decoder_refuses_what_may_be_cut(void **)
 {
-    (void)state;
     static const char *const rows[][2] = {
         {"Zg=", "f"}, {"Zg===", "f"}, {"Zh", "f"}, {"Zm9v=", "foo"}, {"====", ""}};
     uint8_t out[32];
@@ -56,9 +53,8 @@ static void only_the_strict_decoder_refuses_what_may_be_cut(void **state)
     assert_false(base64_decode(bytes_of("Zm9v=Zm9v\n", 10), out, &size));
 }
 
-static void the_url_form_has_no_padding(void **state)
+static void the_url_form_has_no_padding(void **)
 {
-    (void)state;
     static const char *const rows[][3] = {{"", "", ""},
                                           {"\xfb", "+w==", "-w"},
                                           {"\xfb\xff", "+/8=", "-_8"},

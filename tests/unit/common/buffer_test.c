@@ -16,9 +16,8 @@ static void assert_ok(struct status s)
     assert_int_equal(s.code, STATUS_OK);
 }
 
-static void appended_bytes_are_kept_in_order(void **state)
+static void appended_bytes_are_kept_in_order(void **)
 {
-    (void)state;
     struct buffer b = {};
     for (int i = 0; i < 1000; i++) {
         uint8_t byte = (uint8_t)i;
@@ -31,9 +30,8 @@ static void appended_bytes_are_kept_in_order(void **state)
     buffer_close(&b);
 }
 
-static void close_is_safe_twice_and_leaves_a_usable_buffer(void **state)
+static void close_is_safe_twice_and_leaves_a_usable_buffer(void **)
 {
-    (void)state;
     struct buffer b = {};
     buffer_close(&b);
     assert_ok(buffer_append(&b, "x", 1));
@@ -46,18 +44,16 @@ static void close_is_safe_twice_and_leaves_a_usable_buffer(void **state)
     buffer_close(&b);
 }
 
-static void appending_nothing_is_fine(void **state)
+static void appending_nothing_is_fine(void **)
 {
-    (void)state;
     struct buffer b = {};
     assert_ok(buffer_append(&b, NULL, 0));
     assert_int_equal(b.size, 0);
     buffer_close(&b);
 }
 
-static void reserve_of_the_impossible_is_nomem(void **state)
+static void reserve_of_the_impossible_is_nomem(void **)
 {
-    (void)state;
     struct buffer b = {};
     assert_ok(buffer_append(&b, "abc", 3));
     assert_int_equal(buffer_reserve(&b, SIZE_MAX).code, STATUS_NOMEM);
@@ -68,9 +64,8 @@ static void reserve_of_the_impossible_is_nomem(void **state)
     buffer_close(&b);
 }
 
-static void reserved_room_takes_the_bytes_without_allocating(void **state)
+static void reserved_room_takes_the_bytes_without_allocating(void **)
 {
-    (void)state;
     struct buffer b = {};
     assert_ok(buffer_reserve(&b, 300));
     mem_fault(0, 1);
@@ -81,9 +76,8 @@ static void reserved_room_takes_the_bytes_without_allocating(void **state)
     buffer_close(&b);
 }
 
-static void printf_appends_without_the_nul(void **state)
+static void printf_appends_without_the_nul(void **)
 {
-    (void)state;
     struct buffer b = {};
     assert_ok(buffer_printf(&b, "%s-%d", "a", 12));
     assert_ok(buffer_printf(&b, "%s", ""));
@@ -94,9 +88,8 @@ static void printf_appends_without_the_nul(void **state)
     buffer_close(&b);
 }
 
-static void consume_moves_the_rest_down(void **state)
+static void consume_moves_the_rest_down(void **)
 {
-    (void)state;
     struct buffer b = {};
     assert_ok(buffer_append(&b, "abcdef", 6));
     buffer_consume(&b, 0);
@@ -130,9 +123,8 @@ static struct status append_kind(struct buffer *b, int kind)
     }
 }
 
-static void every_append_survives_oom_unchanged(void **state)
+static void every_append_survives_oom_unchanged(void **)
 {
-    (void)state;
     for (int kind = 0; kind <= 6; kind++) {
         struct buffer b = {};
         while (b.size < b.capacity || b.size == 0) {
@@ -153,9 +145,8 @@ static void every_append_survives_oom_unchanged(void **state)
     }
 }
 
-static void numbers_are_little_endian(void **state)
+static void numbers_are_little_endian(void **)
 {
-    (void)state;
     static const uint8_t golden[] = {0x01, 0x03, 0x02, 0x07, 0x06, 0x05, 0x04,
                                      0x0F, 0x0E, 0x0D, 0x0C, 0x0B, 0x0A, 0x09,
                                      0x08, 0x02, 0,    0,    0,    'h',  'i'};
@@ -180,9 +171,8 @@ static void numbers_are_little_endian(void **state)
 }
 
 /* For each size the read that needs one byte more fails and gives zero. */
-static void reader_stops_at_the_end(void **state)
+static void reader_stops_at_the_end(void **)
 {
-    (void)state;
     static const uint8_t ones[8] = {0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF};
     struct reader r = reader_of(bytes_of(ones, 0));
     assert_int_equal(reader_u8(&r), 0);
@@ -201,9 +191,8 @@ static void reader_stops_at_the_end(void **state)
     assert_false(r.failed);
 }
 
-static void failure_stays(void **state)
+static void failure_stays(void **)
 {
-    (void)state;
     static const uint8_t data[4] = {1, 2, 3, 4};
     struct reader r = reader_of(bytes_of(data, sizeof data));
     (void)reader_bytes(&r, 5);
@@ -215,9 +204,8 @@ static void failure_stays(void **state)
     assert_true(r.failed);
 }
 
-static void blob_at_and_over_its_limit(void **state)
+static void blob_at_and_over_its_limit(void **)
 {
-    (void)state;
     static const uint8_t data[] = {3, 0, 0, 0, 'a', 'b', 'c'};
     struct reader r = reader_of(bytes_of(data, sizeof data));
     assert_int_equal(reader_blob(&r, 3).size, 3);
@@ -227,18 +215,16 @@ static void blob_at_and_over_its_limit(void **state)
     assert_true(r.failed);
 }
 
-static void blob_that_claims_more_than_there_is_fails(void **state)
+static void blob_that_claims_more_than_there_is_fails(void **)
 {
-    (void)state;
     static const uint8_t data[] = {0xFF, 0xFF, 0xFF, 0xFF, 'a'};
     struct reader r = reader_of(bytes_of(data, sizeof data));
     assert_int_equal(reader_blob(&r, SIZE_MAX).size, 0);
     assert_true(r.failed);
 }
 
-static void empty_blob_is_no_failure(void **state)
+static void empty_blob_is_no_failure(void **)
 {
-    (void)state;
     struct buffer b = {};
     assert_ok(buffer_put_blob(&b, (struct bytes){}));
     struct reader r = reader_of(bytes_of(b.data, b.size));
@@ -247,18 +233,16 @@ static void empty_blob_is_no_failure(void **state)
     buffer_close(&b);
 }
 
-static void blob_over_32_bits_is_refused(void **state)
+static void blob_over_32_bits_is_refused(void **)
 {
-    (void)state;
     struct buffer b = {};
     const struct bytes huge = {(const uint8_t *)"", (size_t)UINT32_MAX + 1};
     assert_int_equal(buffer_put_blob(&b, huge).code, STATUS_LIMIT);
     assert_int_equal(b.size, 0);
 }
 
-static void equal_looks_at_size_and_content(void **state)
+static void equal_looks_at_size_and_content(void **)
 {
-    (void)state;
     assert_true(bytes_equal((struct bytes){}, bytes_of("x", 0)));
     assert_true(bytes_equal(bytes_of("ab", 2), bytes_of("ab", 2)));
     assert_false(bytes_equal(bytes_of("ab", 2), bytes_of("ab", 1)));

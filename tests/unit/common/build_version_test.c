@@ -9,9 +9,8 @@
 
 #include <string.h>
 
-static void a_claimed_version_ends_at_the_first_foreign_byte(void **state)
+static void a_claimed_version_ends_at_the_first_foreign_byte(void **)
 {
-    (void)state;
     char out[BUILD_VERSION_BYTES];
     build_version_copy(out, "0.1.0+20260131.142830.6e4ee0c2");
     assert_string_equal(out, "0.1.0+20260131.142830.6e4ee0c2");
@@ -21,18 +20,16 @@ static void a_claimed_version_ends_at_the_first_foreign_byte(void **state)
     assert_string_equal(out, "");
 }
 
-static void a_long_version_is_cut(void **state)
+static void a_long_version_is_cut(void **)
 {
-    (void)state;
     char out[BUILD_VERSION_BYTES], claimed[BUILD_VERSION_BYTES + 1] = "";
     memset(claimed, '1', BUILD_VERSION_BYTES);
     build_version_copy(out, claimed);
     assert_string_equal(out, claimed + 1);
 }
 
-static void the_release_is_the_part_before_the_commit(void **state)
+static void the_release_is_the_part_before_the_commit(void **)
 {
-    (void)state;
     char out[BUILD_VERSION_BYTES];
     build_version_release(out, "0.1.0+20260131.142830.6e4ee0c2");
     assert_string_equal(out, "0.1.0");

@@ -42,18 +42,16 @@ static unsigned long long status_field(const char *name, struct child_options op
     return strtoull(line + strlen(name), NULL, 16);
 }
 
-static void descriptors_do_not_replace_each_other(void **state)
+static void descriptors_do_not_replace_each_other(void **)
 {
-    (void)state;
     AUTO_CLOSE int fd = file_in_memory("input", bytes_of("last", 4));
     const struct child_options options = {.fds = {-1, -1, -1, -1, -1, -1, -1, fd},
                                           .count = CHILD_FILES_MAX};
     assert_string_equal(output_of(ARGS("cat", "/dev/fd/3", "/dev/fd/7"), options), "last");
 }
 
-static void a_descriptor_is_inherited_unless_it_is_excluded(void **state)
+static void a_descriptor_is_inherited_unless_it_is_excluded(void **)
 {
-    (void)state;
     AUTO_CLOSE int file = file_in_memory("input", bytes_of("kept", 4));
     AUTO_CLOSE int fd = dup2(file, 7);
     assert_int_equal(fcntl(fd, F_SETFD, 0), 0);
@@ -66,9 +64,8 @@ static void a_descriptor_is_inherited_unless_it_is_excluded(void **state)
     assert_string_equal(output_of(ARGS("cat", "/dev/fd/7"), options), "kept");
 }
 
-static void ignored_signals_are_reset_as_requested(void **state)
+static void ignored_signals_are_reset_as_requested(void **)
 {
-    (void)state;
     const unsigned long long both = BIT(SIGPIPE) | BIT(SIGUSR1);
     const unsigned long long expected[] = {
         [CHILD_RESET_SIGPIPE] = BIT(SIGUSR1), [CHILD_RESET_NONE] = both, [CHILD_RESET_ALL] = 0};
@@ -80,9 +77,8 @@ static void ignored_signals_are_reset_as_requested(void **state)
     }
 }
 
-static void signals_are_unblocked_by_default(void **state)
+static void signals_are_unblocked_by_default(void **)
 {
-    (void)state;
     sigset_t set;
     (void)sigemptyset(&set);
     (void)sigaddset(&set, SIGUSR2);
@@ -92,9 +88,8 @@ static void signals_are_unblocked_by_default(void **state)
                      BIT(SIGUSR2));
 }
 
-static void only_a_detached_child_leads_a_session(void **state)
+static void only_a_detached_child_leads_a_session(void **)
 {
-    (void)state;
     for (int detached = 0; detached < 2; detached++) {
         const struct child_options options = {.detached = detached != 0};
         pid_t pid = 0;
@@ -105,9 +100,8 @@ static void only_a_detached_child_leads_a_session(void **state)
     }
 }
 
-static void the_environment_is_inherited_or_replaced(void **state)
+static void the_environment_is_inherited_or_replaced(void **)
 {
-    (void)state;
     char *const env[] = {"ONLY=this", NULL};
     assert_int_equal(setenv("OURS", "yes", 1), 0);
     assert_string_equal(output_of(ARGS("printenv", "OURS"), (struct child_options){}), "yes\n");
@@ -115,9 +109,8 @@ static void the_environment_is_inherited_or_replaced(void **state)
                         "ONLY=this\n");
 }
 
-static void a_missing_program_is_named(void **state)
+static void a_missing_program_is_named(void **)
 {
-    (void)state;
     const struct child_options options = {};
     struct errmsg msg;
     pid_t pid = -1;

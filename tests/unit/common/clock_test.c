@@ -10,9 +10,8 @@
 /* 2026-01-01T00:00:00Z */
 #define UNIX_MS UINT64_C(1767225600000)
 
-static void virtual_clock_stands_until_advanced(void **state)
+static void virtual_clock_stands_until_advanced(void **)
 {
-    (void)state;
     struct clock_virtual v;
     clock_virtual_init(&v, UNIX_MS);
     const struct clock *c = &v.clock;
@@ -26,9 +25,8 @@ static void virtual_clock_stands_until_advanced(void **state)
     assert_int_equal(clock_now_us(c), 11999);
 }
 
-static void step_moves_unix_time_alone(void **state)
+static void step_moves_unix_time_alone(void **)
 {
-    (void)state;
     struct clock_virtual v;
     clock_virtual_init(&v, UNIX_MS);
     clock_virtual_advance_ms(&v, 500);
@@ -41,9 +39,8 @@ static void step_moves_unix_time_alone(void **state)
 }
 
 /* Below where it began, which is a negative offset inside. */
-static void unix_time_can_step_down_to_1970(void **state)
+static void unix_time_can_step_down_to_1970(void **)
 {
-    (void)state;
     struct clock_virtual v;
     clock_virtual_init(&v, 1000);
     clock_virtual_advance_ms(&v, 5000);
@@ -51,9 +48,8 @@ static void unix_time_can_step_down_to_1970(void **state)
     assert_int_equal(clock_unix_ms(&v.clock), 0);
 }
 
-static void two_virtual_clocks_are_apart(void **state)
+static void two_virtual_clocks_are_apart(void **)
 {
-    (void)state;
     struct clock_virtual a, b;
     clock_virtual_init(&a, 0);
     clock_virtual_init(&b, 0);
@@ -61,9 +57,8 @@ static void two_virtual_clocks_are_apart(void **state)
     assert_int_equal(clock_now_ms(&b.clock), 0);
 }
 
-static void real_clock_never_goes_back(void **state)
+static void real_clock_never_goes_back(void **)
 {
-    (void)state;
     const struct clock *c = clock_real();
     uint64_t last = clock_now_us(c);
     for (int i = 0; i < 1000; i++) {

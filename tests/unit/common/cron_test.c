@@ -41,18 +41,16 @@ static void expect_next(const char *cron, const char *after, const char *next)
     }
 }
 
-static void next_is_strictly_later(void **state)
+static void next_is_strictly_later(void **)
 {
-    (void)state;
     expect_next("* * * * *", "2027-01-01T00:00:00Z", "2027-01-01T00:01:00Z");
     expect_next("* * * * *", "2027-01-01T00:00:59.999Z", "2027-01-01T00:01:00Z");
     expect_next("30 2 * * *", "2027-01-01T02:30:00Z", "2027-01-02T02:30:00Z");
     expect_next("30 2 * * *", "2027-01-01T02:29:59Z", "2027-01-01T02:30:00Z");
 }
 
-static void lists_ranges_steps_and_names_are_read(void **state)
+static void lists_ranges_steps_and_names_are_read(void **)
 {
-    (void)state;
     expect_next("5,35 * * * *", "2027-01-01T00:05:00Z", "2027-01-01T00:35:00Z");
     expect_next("0 9-17 * * mon-fri", "2027-01-01T17:00:00Z", "2027-01-04T09:00:00Z");
     expect_next("*/20 * * * *", "2027-01-01T00:41:00Z", "2027-01-01T01:00:00Z");
@@ -65,9 +63,8 @@ static void lists_ranges_steps_and_names_are_read(void **state)
     expect_next("  0\t0  * *   * ", "2027-01-01T00:00:00Z", "2027-01-02T00:00:00Z");
 }
 
-static void shorthands_mean_their_fields(void **state)
+static void shorthands_mean_their_fields(void **)
 {
-    (void)state;
     expect_next("@hourly", "2027-01-01T00:00:00Z", "2027-01-01T01:00:00Z");
     expect_next("@daily", "2027-01-01T00:00:00Z", "2027-01-02T00:00:00Z");
     expect_next("@midnight", "2027-01-01T12:00:00Z", "2027-01-02T00:00:00Z");
@@ -77,17 +74,15 @@ static void shorthands_mean_their_fields(void **state)
     expect_next("@annually", "2027-06-01T00:00:00Z", "2028-01-01T00:00:00Z");
 }
 
-static void every_counts_from_1970(void **state)
+static void every_counts_from_1970(void **)
 {
-    (void)state;
     expect_next("@every 90s", "1970-01-01T00:00:00Z", "1970-01-01T00:01:30Z");
     expect_next("@every 90s", "1970-01-01T00:01:30Z", "1970-01-01T00:03:00Z");
     expect_next("@every 1h", "2027-01-01T00:10:00Z", "2027-01-01T01:00:00Z");
 }
 
-static void leap_days_come_in_leap_years(void **state)
+static void leap_days_come_in_leap_years(void **)
 {
-    (void)state;
     expect_next("0 0 29 2 *", "2027-01-01T00:00:00Z", "2028-02-29T00:00:00Z");
     expect_next("0 0 29 2 *", "2096-03-01T00:00:00Z", "2104-02-29T00:00:00Z");
     expect_next("0 0 31 * *", "2027-03-31T00:00:00Z", "2027-05-31T00:00:00Z");
@@ -96,17 +91,15 @@ static void leap_days_come_in_leap_years(void **state)
     expect_next("0 0 29 2 */7", "2088-03-01T00:00:00Z", "2128-02-29T00:00:00Z");
 }
 
-static void day_and_weekday_both_given_mean_either(void **state)
+static void day_and_weekday_both_given_mean_either(void **)
 {
-    (void)state;
     expect_next("0 0 13 * 5", "2027-01-02T00:00:00Z", "2027-01-08T00:00:00Z");
     expect_next("0 0 13 * 5", "2027-01-08T00:00:00Z", "2027-01-13T00:00:00Z");
     expect_next("0 0 31 2 1", "2027-02-01T00:00:00Z", "2027-02-08T00:00:00Z");
 }
 
-static void the_end_of_time_has_no_next(void **state)
+static void the_end_of_time_has_no_next(void **)
 {
-    (void)state;
     struct cron c = parsed("@yearly");
     assert_int_equal(cron_next(&c, ms_of("9999-01-01T00:00:00Z")), 0);
     assert_int_equal(cron_next(&c, UINT64_MAX), 0);
@@ -130,9 +123,8 @@ static void expect_in(const char *rule, const char *cron, const char *after, con
     }
 }
 
-static void times_follow_the_clocks_of_their_zone(void **state)
+static void times_follow_the_clocks_of_their_zone(void **)
 {
-    (void)state;
     expect_in(BERLIN, "0 9 * * *", "2027-01-10T12:00:00Z", "2027-01-11T08:00:00Z");
     expect_in(BERLIN, "0 9 * * *", "2027-07-10T12:00:00Z", "2027-07-11T07:00:00Z");
     expect_in("AEST-10AEDT,M10.1.0,M4.1.0/3", "0 9 * * *", "2027-01-10T00:00:00Z",
@@ -142,9 +134,8 @@ static void times_follow_the_clocks_of_their_zone(void **state)
     expect_in(BERLIN, "@every 90s", "2027-01-10T12:00:00Z", "2027-01-10T12:01:30Z");
 }
 
-static void a_skipped_time_comes_at_the_jump_and_a_doubled_one_once(void **state)
+static void a_skipped_time_comes_at_the_jump_and_a_doubled_one_once(void **)
 {
-    (void)state;
     expect_in(BERLIN, "30 2 * * *", "2027-03-27T12:00:00Z", "2027-03-28T01:00:00Z");
     expect_in(BERLIN, "30 2 * * *", "2027-03-28T01:00:00Z", "2027-03-29T00:30:00Z");
     expect_in(BERLIN, "30 2 * * *", "2027-10-30T12:00:00Z", "2027-10-31T00:30:00Z");
@@ -155,9 +146,8 @@ static void a_skipped_time_comes_at_the_jump_and_a_doubled_one_once(void **state
     expect_in(BERLIN, "*/30 * * * *", "2027-03-28T00:30:00Z", "2027-03-28T01:00:00Z");
 }
 
-static void zones_agree_with_the_c_library(void **state)
+static void zones_agree_with_the_c_library(void **)
 {
-    (void)state;
     static const char *const rules[] = {BERLIN,
                                         "EST5EDT,M3.2.0,M11.1.0",
                                         "IST-5:30",
@@ -191,9 +181,8 @@ static void zones_agree_with_the_c_library(void **state)
     }
 }
 
-static void what_people_write_becomes_what_every_version_reads(void **state)
+static void what_people_write_becomes_what_every_version_reads(void **)
 {
-    (void)state;
     static const char *const rows[][2] = {
         {"30 2 * * *", "30 2 * * *"},
         {"0  9 * *  MON-fri", "0  9 * *  MON-fri"}, /* Read as it is: it keeps its revision. */
@@ -223,9 +212,8 @@ static void what_people_write_becomes_what_every_version_reads(void **state)
     }
 }
 
-static void what_nobody_can_mean_is_refused(void **state)
+static void what_nobody_can_mean_is_refused(void **)
 {
-    (void)state;
     static const char *const rows[][2] = {
         {"*/90 * * * *", "\"*/90\": a minute has no step of 90; for every 90 write @every 90m"},
         {"0 */36 * * *", "for every 36 write @every 36h"},
@@ -247,9 +235,8 @@ static void what_nobody_can_mean_is_refused(void **state)
     }
 }
 
-static void wrong_texts_are_refused_with_what_is_wrong(void **state)
+static void wrong_texts_are_refused_with_what_is_wrong(void **)
 {
-    (void)state;
     static const struct {
         const char *text, *part;
     } rows[] = {
@@ -313,9 +300,8 @@ static bool oracle(const struct cron *c, time_t s)
            (c->months >> (tm.tm_mon + 1) & 1) != 0 && (c->either ? day || weekday : day && weekday);
 }
 
-static void next_agrees_with_a_search_minute_by_minute(void **state)
+static void next_agrees_with_a_search_minute_by_minute(void **)
 {
-    (void)state;
     static const char *const texts[] = {
         "*/7 3,4 * * *",           "0 0 29 2 *",   "15 6 1-7 * 1",        "59 23 31 12 *",
         "*/59 */23 */30 */11 */6", "0 12 * 2 mon", "1-3,50 22 28-31 * *", "30 0 31 * 5",
@@ -337,9 +323,8 @@ static void next_agrees_with_a_search_minute_by_minute(void **state)
 }
 
 /* Random fields, from many places of the calendar. */
-static void next_agrees_on_random_schedules(void **state)
+static void next_agrees_on_random_schedules(void **)
 {
-    (void)state;
     unsigned seed = 20270131;
     for (int n = 0; n < 300; n++) {
         char text[CRON_TEXT_BYTES_MAX];

@@ -11,9 +11,8 @@
 #include <time.h>
 
 /* Against the C library's own calendar, which is another's work. */
-static void days_agree_with_the_c_library(void **state)
+static void days_agree_with_the_c_library(void **)
 {
-    (void)state;
     for (uint64_t day = 0; day < 2000000; day += 13) {
         time_t s = (time_t)(day * 86400 + day % 86400);
         struct tm tm;
@@ -31,9 +30,8 @@ static void days_agree_with_the_c_library(void **state)
     }
 }
 
-static void leap_years_follow_the_gregorian_rule(void **state)
+static void leap_years_follow_the_gregorian_rule(void **)
 {
-    (void)state;
     assert_true(date_leap_year(2000));
     assert_false(date_leap_year(2100));
     assert_true(date_leap_year(2028));
@@ -42,9 +40,8 @@ static void leap_years_follow_the_gregorian_rule(void **state)
     assert_int_equal(date_days_of_month(2000, 2), 29);
 }
 
-static void times_after_the_year_9999_give_its_end(void **state)
+static void times_after_the_year_9999_give_its_end(void **)
 {
-    (void)state;
     struct date d;
     date_of_unix(UINT64_MAX, &d);
     assert_int_equal(d.year, 9999);
@@ -53,9 +50,8 @@ static void times_after_the_year_9999_give_its_end(void **state)
     assert_int_equal(d.second, 59);
 }
 
-static void parse_reads_every_form(void **state)
+static void parse_reads_every_form(void **)
 {
-    (void)state;
     static const struct {
         const char *text;
         uint64_t ms;
@@ -86,9 +82,8 @@ static void parse_reads_every_form(void **state)
     }
 }
 
-static void parse_refuses_what_is_no_time(void **state)
+static void parse_refuses_what_is_no_time(void **)
 {
-    (void)state;
     static const char *const rows[] = {
         "",
         "now",
@@ -130,9 +125,8 @@ static void parse_refuses_what_is_no_time(void **state)
     assert_non_null(strstr(msg.text, "has no time zone"));
 }
 
-static void a_time_in_another_unit_is_refused(void **state)
+static void a_time_in_another_unit_is_refused(void **)
 {
-    (void)state;
     const uint64_t s = 1801384200;
     struct errmsg msg;
     uint64_t ms;
@@ -144,9 +138,8 @@ static void a_time_in_another_unit_is_refused(void **state)
     assert_non_null(strstr(msg.text, "not milliseconds"));
 }
 
-static void format_writes_what_parse_reads(void **state)
+static void format_writes_what_parse_reads(void **)
 {
-    (void)state;
     for (uint64_t ms = 0; ms < UINT64_C(200000000000000); ms += UINT64_C(1234567891000)) {
         char text[DATE_STRING_BYTES];
         uint64_t back;

@@ -72,22 +72,19 @@ int __wrap_renameat(int from_dir, const char *from, int to_dir, const char *to)
     return step('r') ? __real_renameat(from_dir, from, to_dir, to) : -1;
 }
 
-static int enter(void **state)
+static int enter(void **)
 {
-    (void)state;
     return mkdtemp(top) == NULL || chdir(top) != 0 ? -1 : mkdir("d", 0700);
 }
 
-static int leave(void **state)
+static int leave(void **)
 {
-    (void)state;
     memset(&disk, 0, sizeof disk);
     return unlink("d/a") | rmdir("d") | chdir("/") | rmdir(top);
 }
 
-static int reset(void **state)
+static int reset(void **)
 {
-    (void)state;
     memset(&disk, 0, sizeof disk);
     (void)unlink("d/a");
     const bool written = file_write_path(AT_FDCWD, "d/a", O_CREAT, 0600, TEXT("old"));
@@ -106,9 +103,8 @@ static void assert_only_file_has(const char *expected)
     globfree(&found);
 }
 
-static void reads_stop_at_the_limit_or_the_end(void **state)
+static void reads_stop_at_the_limit_or_the_end(void **)
 {
-    (void)state;
     static const char *const expected[] = {"", "o", "ol", "old", "old"};
     for (size_t max = 0; max < 5; max++) {
         char text[8];
@@ -124,9 +120,8 @@ static void reads_stop_at_the_limit_or_the_end(void **state)
     }
 }
 
-static void short_reads_are_continued(void **state)
+static void short_reads_are_continued(void **)
 {
-    (void)state;
     int ends[2];
     char text[3] = "";
     struct buffer all = {};
@@ -143,9 +138,8 @@ static void short_reads_are_continued(void **state)
     buffer_close(&all);
 }
 
-static void an_endless_file_ends_at_the_limit_or_without_memory(void **state)
+static void an_endless_file_ends_at_the_limit_or_without_memory(void **)
 {
-    (void)state;
     enum { MAX = 200000 };
     AUTO_CLOSE int fd = open("/dev/zero", O_RDONLY | O_CLOEXEC);
     for (unsigned delay = 0, faults = 1; faults > 0; delay++) {
@@ -159,9 +153,8 @@ static void an_endless_file_ends_at_the_limit_or_without_memory(void **state)
     }
 }
 
-static void a_regular_file_takes_one_allocation(void **state)
+static void a_regular_file_takes_one_allocation(void **)
 {
-    (void)state;
     struct buffer all = {};
     AUTO_CLOSE int fd = file_in_memory("test", TEXT(""));
     assert_true(file_write_at(fd, TEXT("z"), (1 << 18) - 1));
@@ -172,9 +165,8 @@ static void a_regular_file_takes_one_allocation(void **state)
     buffer_close(&all);
 }
 
-static void a_range_is_whole_or_fails(void **state)
+static void a_range_is_whole_or_fails(void **)
 {
-    (void)state;
     struct buffer part = {};
     AUTO_CLOSE int fd = file_in_memory("test", TEXT("old"));
     mem_fault(0, 1);
@@ -186,9 +178,8 @@ static void a_range_is_whole_or_fails(void **state)
     buffer_close(&part);
 }
 
-static void a_symbolic_link_can_be_refused(void **state)
+static void a_symbolic_link_can_be_refused(void **)
 {
-    (void)state;
     char text[8] = "x";
     struct file_draft d = {};
     assert_int_equal(symlink("a", "d/link"), 0);
@@ -202,18 +193,16 @@ static void a_symbolic_link_can_be_refused(void **state)
     assert_only_file_has("old");
 }
 
-static void short_and_interrupted_writes_are_continued(void **state)
+static void short_and_interrupted_writes_are_continued(void **)
 {
-    (void)state;
     disk.stutters = true;
     assert_true(file_write_setting(AT_FDCWD, "d/a", "new"));
     assert_string_equal(disk.steps, "wwwwww");
     assert_only_file_has("new");
 }
 
-static void the_file_is_synced_before_the_rename_and_its_directory_after(void **state)
+static void the_file_is_synced_before_the_rename_and_its_directory_after(void **)
 {
-    (void)state;
     struct stat directory;
     assert_int_equal(file_replace("d/a", 0600, TEXT("new"), NULL).code, STATUS_OK);
     assert_string_equal(disk.steps, "wfrd");
@@ -222,9 +211,8 @@ static void the_file_is_synced_before_the_rename_and_its_directory_after(void **
     assert_only_file_has("new");
 }
 
-static void the_mode_is_set_before_any_data(void **state)
+static void the_mode_is_set_before_any_data(void **)
 {
-    (void)state;
     const mode_t before = umask(0);
     assert_int_equal(file_replace("d/a", 0600, TEXT("new"), NULL).code, STATUS_OK);
     assert_int_equal(disk.mode_at_write, 0600);
@@ -234,9 +222,8 @@ static void the_mode_is_set_before_any_data(void **state)
     (void)umask(before);
 }
 
-static void a_failed_step_leaves_one_whole_file(void **state)
+static void a_failed_step_leaves_one_whole_file(void **)
 {
-    (void)state;
     for (const char *at = "wfrd"; *at != '\0'; at++) {
         struct errmsg msg;
         disk.failing = *at;
@@ -246,9 +233,8 @@ static void a_failed_step_leaves_one_whole_file(void **state)
     }
 }
 
-static void only_a_directory_may_lack_support_for_syncs(void **state)
+static void only_a_directory_may_lack_support_for_syncs(void **)
 {
-    (void)state;
     disk.error = EINVAL;
     disk.failing = 'f';
     assert_false(status_is_ok(file_replace("d/a", 0600, TEXT("new"), NULL)));
@@ -257,9 +243,8 @@ static void only_a_directory_may_lack_support_for_syncs(void **state)
     assert_only_file_has("new");
 }
 
-static void the_temporary_name_must_fit_in_a_path(void **state)
+static void the_temporary_name_must_fit_in_a_path(void **)
 {
-    (void)state;
     char path[PATH_MAX] = "d";
     const size_t longest = PATH_MAX - sizeof ".XXXXXX";
     memset(path + 1, '/', longest - 2);
@@ -270,9 +255,8 @@ static void the_temporary_name_must_fit_in_a_path(void **state)
     assert_only_file_has("new");
 }
 
-static void an_unsynced_draft_only_writes_and_renames(void **state)
+static void an_unsynced_draft_only_writes_and_renames(void **)
 {
-    (void)state;
     AUTO_CLOSE int dir = open("d", O_PATH | O_CLOEXEC);
     AUTO_DRAFT struct file_draft d = {};
     assert_true(file_draft_open(&d, dir, "a", "a.new", 0400));
@@ -283,9 +267,8 @@ static void an_unsynced_draft_only_writes_and_renames(void **state)
     assert_only_file_has("new");
 }
 
-static void an_edited_configuration_is_synced_with_its_directory(void **state)
+static void an_edited_configuration_is_synced_with_its_directory(void **)
 {
-    (void)state;
     struct config_edit *edit = NULL;
     struct errmsg msg = {""};
     assert_int_equal(unlink("d/a"), 0);
@@ -297,9 +280,8 @@ static void an_edited_configuration_is_synced_with_its_directory(void **state)
     assert_only_file_has("name: x\n");
 }
 
-static void saved_contexts_are_synced_with_their_directory(void **state)
+static void saved_contexts_are_synced_with_their_directory(void **)
 {
-    (void)state;
     const struct context_config none = {};
     assert_int_equal(context_config_save(&none, "d/a", NULL).code, STATUS_OK);
     assert_string_equal(disk.steps, "wfrd");

@@ -18,9 +18,8 @@
 static char top[] = "/tmp/folders-test-XXXXXX";
 static char above[sizeof top + 8], below[sizeof top + 16];
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     if (mkdtemp(top) == NULL) {
         return -1;
     }
@@ -29,17 +28,15 @@ static int setup(void **state)
     return 0;
 }
 
-static int empty(void **state)
+static int empty(void **)
 {
-    (void)state;
     (void)rmdir(below);
     (void)rmdir(above);
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     return rmdir(top);
 }
 
@@ -51,9 +48,8 @@ static unsigned mode_of(const char *path)
 }
 
 /* A service's user must get to its folder, and nobody else into it. */
-static void what_is_above_is_made_for_everybody(void **state)
+static void what_is_above_is_made_for_everybody(void **)
 {
-    (void)state;
     mode_t before = umask(0077);
     assert_int_equal(folders_make(below, NULL).code, STATUS_OK);
     umask(before);
@@ -61,9 +57,8 @@ static void what_is_above_is_made_for_everybody(void **state)
     assert_int_equal(mode_of(below), 0700);
 }
 
-static void one_that_is_there_stays_as_it_is(void **state)
+static void one_that_is_there_stays_as_it_is(void **)
 {
-    (void)state;
     assert_int_equal(mkdir(above, 0711), 0);
     assert_int_equal(chmod(above, 0711), 0);
     assert_int_equal(folders_make(above, NULL).code, STATUS_OK);
@@ -71,18 +66,16 @@ static void one_that_is_there_stays_as_it_is(void **state)
     assert_int_equal(mode_of(above), 0711);
 }
 
-static void a_slash_at_the_end_changes_nothing(void **state)
+static void a_slash_at_the_end_changes_nothing(void **)
 {
-    (void)state;
     char path[sizeof below + 2];
     (void)snprintf(path, sizeof path, "%s//", below);
     assert_int_equal(folders_make(path, NULL).code, STATUS_OK);
     assert_int_equal(mode_of(below), 0700);
 }
 
-static void the_folder_that_cannot_be_made_is_named(void **state)
+static void the_folder_that_cannot_be_made_is_named(void **)
 {
-    (void)state;
     struct errmsg msg = {""};
     int fd = open(above, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     assert_true(fd >= 0);
@@ -93,9 +86,8 @@ static void the_folder_that_cannot_be_made_is_named(void **state)
     assert_int_equal(folders_make("", &msg).code, STATUS_NOT_FOUND);
 }
 
-static void a_path_too_long_is_refused(void **state)
+static void a_path_too_long_is_refused(void **)
 {
-    (void)state;
     char path[PATH_MAX + 1];
     memset(path, 'a', sizeof path);
     path[PATH_MAX] = '\0';

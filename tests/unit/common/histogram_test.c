@@ -12,17 +12,15 @@
 
 static struct histogram h, other;
 
-static int reset(void **state)
+static int reset(void **)
 {
-    (void)state;
     memset(&h, 0, sizeof h);
     memset(&other, 0, sizeof other);
     return 0;
 }
 
-static void buckets_cover_all_values_without_gap_or_overlap(void **state)
+static void buckets_cover_all_values_without_gap_or_overlap(void **)
 {
-    (void)state;
     uint64_t low = 0;
     for (size_t i = 0; i < HISTOGRAM_BUCKETS; i++) {
         uint64_t high = histogram_bucket_max(i);
@@ -36,18 +34,16 @@ static void buckets_cover_all_values_without_gap_or_overlap(void **state)
     assert_true(low == 0); /* the last bucket ends at UINT64_MAX */
 }
 
-static void empty_gives_zeros(void **state)
+static void empty_gives_zeros(void **)
 {
-    (void)state;
     assert_int_equal(histogram_percentile(&h, 0), 0);
     assert_int_equal(histogram_percentile(&h, 50), 0);
     assert_int_equal(histogram_percentile(&h, 100), 0);
     assert_true(histogram_mean(&h) <= 0);
 }
 
-static void small_values_are_exact(void **state)
+static void small_values_are_exact(void **)
 {
-    (void)state;
     for (uint64_t i = 1; i <= 60; i++) {
         histogram_record(&h, i);
     }
@@ -61,9 +57,8 @@ static void small_values_are_exact(void **state)
     assert_true(histogram_mean(&h) > 30.4 && histogram_mean(&h) < 30.6);
 }
 
-static void one_value_is_every_percentile(void **state)
+static void one_value_is_every_percentile(void **)
 {
-    (void)state;
     histogram_record(&h, UINT64_C(123456789));
     static const double percents[] = {0, 0.0001, 50, 99.99, 100};
     for (size_t i = 0; i < sizeof percents / sizeof percents[0]; i++) {
@@ -73,9 +68,8 @@ static void one_value_is_every_percentile(void **state)
 
 /* The rank of 99.9 % of 1000 is 999; in floating point it would be a little more, and so the
  * maximum. */
-static void rank_is_not_rounded_up_by_binary_fractions(void **state)
+static void rank_is_not_rounded_up_by_binary_fractions(void **)
 {
-    (void)state;
     histogram_record_many(&h, 1, 999);
     histogram_record(&h, 50);
     assert_int_equal(histogram_percentile(&h, 99.9), 1);
@@ -90,9 +84,8 @@ static int compare(const void *a, const void *b)
 }
 
 /* Against the sorted values, over twelve orders of magnitude. */
-static void percentiles_are_within_the_promised_error(void **state)
+static void percentiles_are_within_the_promised_error(void **)
 {
-    (void)state;
     enum { VALUES = 10000 };
     static uint64_t values[VALUES];
     uint64_t x = 42;
@@ -110,9 +103,8 @@ static void percentiles_are_within_the_promised_error(void **state)
     }
 }
 
-static void extremes_are_recorded(void **state)
+static void extremes_are_recorded(void **)
 {
-    (void)state;
     histogram_record(&h, 0);
     histogram_record(&h, UINT64_MAX);
     assert_int_equal(h.count, 2);
@@ -122,9 +114,8 @@ static void extremes_are_recorded(void **state)
     assert_true(h.sum == UINT64_MAX);
 }
 
-static void merge_is_as_if_recorded_together(void **state)
+static void merge_is_as_if_recorded_together(void **)
 {
-    (void)state;
     static struct histogram both;
     memset(&both, 0, sizeof both);
     for (uint64_t i = 0; i < 1000; i++) {
@@ -135,9 +126,8 @@ static void merge_is_as_if_recorded_together(void **state)
     assert_memory_equal(&h, &both, sizeof both);
 }
 
-static void merge_with_an_empty_one_changes_nothing(void **state)
+static void merge_with_an_empty_one_changes_nothing(void **)
 {
-    (void)state;
     static struct histogram before;
     histogram_record(&h, 5);
     before = h;
@@ -147,9 +137,8 @@ static void merge_with_an_empty_one_changes_nothing(void **state)
     assert_memory_equal(&other, &before, sizeof before);
 }
 
-static void recording_no_times_changes_nothing(void **state)
+static void recording_no_times_changes_nothing(void **)
 {
-    (void)state;
     histogram_record_many(&h, 7, 0);
     assert_memory_equal(&h, &other, sizeof other);
 }

@@ -20,9 +20,8 @@ static const struct id128 samples[] = {
 };
 enum { SAMPLES = sizeof samples / sizeof samples[0] };
 
-static void ids_survive_the_round_trip(void **state)
+static void ids_survive_the_round_trip(void **)
 {
-    (void)state;
     for (size_t i = 0; i < SAMPLES; i++) {
         char text[ID_STRING_BYTES];
         struct id128 back;
@@ -33,9 +32,8 @@ static void ids_survive_the_round_trip(void **state)
     }
 }
 
-static void texts_sort_as_ids_do(void **state)
+static void texts_sort_as_ids_do(void **)
 {
-    (void)state;
     for (size_t i = 0; i < SAMPLES; i++) {
         for (size_t k = 0; k < SAMPLES; k++) {
             char a[ID_STRING_BYTES], b[ID_STRING_BYTES];
@@ -49,18 +47,16 @@ static void texts_sort_as_ids_do(void **state)
     }
 }
 
-static void later_ids_sort_behind_whatever_their_random_bits(void **state)
+static void later_ids_sort_behind_whatever_their_random_bits(void **)
 {
-    (void)state;
     const struct id128 early = id_make(1000, UINT64_MAX, UINT64_MAX);
     const struct id128 late = id_make(1001, 0, 0);
     assert_true(id_compare(early, late) < 0);
     assert_int_equal(early.high >> 16, 1000);
 }
 
-static void id_of_a_known_value_has_a_known_text(void **state)
+static void id_of_a_known_value_has_a_known_text(void **)
 {
-    (void)state;
     char text[ID_STRING_BYTES];
     id_format((struct id128){0, 33}, INSTANCE_PREFIX, text);
     assert_string_equal(text, "i-00000000000000000000000011");
@@ -68,17 +64,15 @@ static void id_of_a_known_value_has_a_known_text(void **state)
     assert_string_equal(text, "v-7ZZZZZZZZZZZZZZZZZZZZZZZZZ");
 }
 
-static void only_zero_is_zero(void **state)
+static void only_zero_is_zero(void **)
 {
-    (void)state;
     assert_true(id_is_zero((struct id128){0, 0}));
     assert_false(id_is_zero((struct id128){1, 0}));
     assert_false(id_is_zero((struct id128){0, 1}));
 }
 
-static void what_is_no_id_is_refused_and_out_untouched(void **state)
+static void what_is_no_id_is_refused_and_out_untouched(void **)
 {
-    (void)state;
     static const char *const wrong[] = {
         "",
         "v",
@@ -104,9 +98,8 @@ static void what_is_no_id_is_refused_and_out_untouched(void **state)
 }
 
 /* An id of a stranger ends up in a log or on a terminal. */
-static void messages_quote_what_they_refuse(void **state)
+static void messages_quote_what_they_refuse(void **)
 {
-    (void)state;
     static const char *const wrong[] = {"v-\nlevel=error", "v-000000000\x1b[31m0000000000000"};
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
         struct id128 id;
@@ -119,9 +112,8 @@ static void messages_quote_what_they_refuse(void **state)
     }
 }
 
-static void names_at_their_limits(void **state)
+static void names_at_their_limits(void **)
 {
-    (void)state;
     char text[300];
     memset(text, 'n', sizeof text);
     struct name name = {"before"};
@@ -138,9 +130,8 @@ static void names_at_their_limits(void **state)
     assert_string_equal(name.text, "a");
 }
 
-static void names_hold_only_their_characters(void **state)
+static void names_hold_only_their_characters(void **)
 {
-    (void)state;
     static const char *const right[] = {"a", "0", "a.b-c_d", "9.", "a--"};
     static const char *const wrong[] = {"",    ".",   "..",   "-a",  "_a",       "A",   "a/b", "/",
                                         "a b", "a\n", "a\\b", "a\"", "\xC3\xA9", "a:b", "a%2f"};
@@ -157,9 +148,8 @@ static void names_hold_only_their_characters(void **state)
     }
 }
 
-static void nul_and_line_end_in_a_name_are_escaped_in_the_message(void **state)
+static void nul_and_line_end_in_a_name_are_escaped_in_the_message(void **)
 {
-    (void)state;
     struct name name;
     struct errmsg msg = {""};
     assert_int_equal(name_parse("node", "a\0b\nc", 5, &name, &msg).code, STATUS_INVALID);
@@ -167,9 +157,8 @@ static void nul_and_line_end_in_a_name_are_escaped_in_the_message(void **state)
     assert_null(strchr(msg.text, '\n'));
 }
 
-static void digests_survive_the_round_trip(void **state)
+static void digests_survive_the_round_trip(void **)
 {
-    (void)state;
     struct digest d;
     for (size_t i = 0; i < DIGEST_BYTES; i++) {
         d.v[i] = (uint8_t)(i * 37);
@@ -184,9 +173,8 @@ static void digests_survive_the_round_trip(void **state)
     assert_true(digest_compare(&d, &back) != 0);
 }
 
-static void what_is_no_digest_is_refused(void **state)
+static void what_is_no_digest_is_refused(void **)
 {
-    (void)state;
     char text[DIGEST_STRING_BYTES + 1];
     struct digest d;
     memset(text, '0', sizeof text);
@@ -204,9 +192,8 @@ static void what_is_no_digest_is_refused(void **state)
     }
 }
 
-static void a_qualified_name_has_one_spelling(void **state)
+static void a_qualified_name_has_one_spelling(void **)
 {
-    (void)state;
     static const char *const right[] = {"a", "default", "a/b", "team-a/default", "defaults/x"};
     static const char *const wrong[] = {"",     "/",   "a/",   "/b",  "a/b/c", "a//b",
                                         "../b", "a/.", "a/..", "A/b", "a/b\n", "default/x"};
@@ -232,9 +219,8 @@ static void a_qualified_name_has_one_spelling(void **state)
     assert_string_equal(qname_strip_default("defaults/x"), "defaults/x");
 }
 
-static void any_text_has_a_namespace(void **state)
+static void any_text_has_a_namespace(void **)
 {
-    (void)state;
     struct name name;
     qname_namespace("x", &name);
     assert_string_equal(name.text, "default");

@@ -7,9 +7,8 @@ enum { HOUR_MS = 3600 * 1000, NOW_MS = 5000, LIMIT_MS = 1000, PIECE_BYTES = 256 
 
 static const char needle[] = "skep-marker-0102030405060708-";
 
-static void times_follow_from_the_limit(void **state)
+static void times_follow_from_the_limit(void **)
 {
-    (void)state;
     const struct retention week = retention_of(0), brief = retention_of(18000);
     assert_int_equal(week.limit_ms, 168 * HOUR_MS);
     assert_int_equal(week.kept_ms, 162 * HOUR_MS);
@@ -26,9 +25,8 @@ static uint64_t oldest(const char *text)
     return marker_oldest(needle, bytes_of(text, strlen(text)));
 }
 
-static void a_marker_tells_its_time(void **state)
+static void a_marker_tells_its_time(void **)
 {
-    (void)state;
     char made[MARKER_NEEDLE_BYTES], text[MARKER_TEXT_BYTES], two[2 * MARKER_TEXT_BYTES];
     marker_needle((const uint8_t[]){1, 2, 3, 4, 5, 6, 7, 8}, made);
     marker_text(made, 0xabc, text);
@@ -61,9 +59,8 @@ static void marker_put(const struct folder *f, const char *name, size_t at, uint
     mem_free(data);
 }
 
-static void only_old_markers_count_and_only_where_it_looks(void **state)
+static void only_old_markers_count_and_only_where_it_looks(void **)
 {
-    (void)state;
     struct folder f;
     char path[PATH_BYTES];
     folder_open(&f);
@@ -84,9 +81,8 @@ static void only_old_markers_count_and_only_where_it_looks(void **state)
     folder_close(&f);
 }
 
-static void a_marker_is_found_across_pieces(void **state)
+static void a_marker_is_found_across_pieces(void **)
 {
-    (void)state;
     struct folder f;
     folder_open(&f);
     for (size_t at = PIECE_BYTES - MARKER_TEXT_BYTES; at <= PIECE_BYTES; at += 9) {
@@ -97,9 +93,8 @@ static void a_marker_is_found_across_pieces(void **state)
     folder_close(&f);
 }
 
-static void what_is_not_searched_is_said(void **state)
+static void what_is_not_searched_is_said(void **)
 {
-    (void)state;
     struct folder f;
     char deep[2 * LEFTOVERS_DEPTH_MAX + 1] = "";
     folder_open(&f);

@@ -42,9 +42,8 @@ static void format_line(enum log_format format, const char *event, const struct 
     format_size(sizeof line, format, event, fields, count);
 }
 
-static void kv_line_has_the_documented_form(void **state)
+static void kv_line_has_the_documented_form(void **)
 {
-    (void)state;
     const struct log_field fields[] = {LOG_STR("peer", "n1"), LOG_INT("delta", -5),
                                        LOG_UINT("bytes", UINT64_MAX), LOG_BOOL("tls", true)};
     format_line(LOG_FORMAT_KV, "peer connected", fields, 4);
@@ -53,9 +52,8 @@ static void kv_line_has_the_documented_form(void **state)
                               "bytes=18446744073709551615 tls=true");
 }
 
-static void forged_line_stays_inside_its_value(void **state)
+static void forged_line_stays_inside_its_value(void **)
 {
-    (void)state;
     const struct log_field fields[] = {
         LOG_STR("name", "x\ntime=2026-01-01T00:00:00Z level=error event=\"root login\"")};
     format_line(LOG_FORMAT_KV, "refused", fields, 1);
@@ -63,9 +61,8 @@ static void forged_line_stays_inside_its_value(void **state)
                                  "event=\\\"root login\\\"\""));
 }
 
-static void values_that_need_quotes_get_them(void **state)
+static void values_that_need_quotes_get_them(void **)
 {
-    (void)state;
     static const char *const needy[] = {"",         "a b", "a=b",  "a\"b",    "a\\b",
                                         "\x1b[31m", "\t",  "\x7f", "\xC3\xA9"};
     for (size_t i = 0; i < sizeof needy / sizeof needy[0]; i++) {
@@ -81,9 +78,8 @@ static void values_that_need_quotes_get_them(void **state)
     }
 }
 
-static void no_text_is_an_empty_value(void **state)
+static void no_text_is_an_empty_value(void **)
 {
-    (void)state;
     const struct log_field fields[] = {LOG_STR("k", NULL)};
     format_line(LOG_FORMAT_KV, "e", fields, 1);
     assert_non_null(strstr(line, " k=\"\""));
@@ -101,9 +97,8 @@ static json_t *parse(void)
     return root;
 }
 
-static void json_line_says_the_same(void **state)
+static void json_line_says_the_same(void **)
 {
-    (void)state;
     const struct log_field fields[] = {
         LOG_STR("peer", "a\"b\\c\nd\x01"),
         LOG_INT("delta", -5),
@@ -125,9 +120,8 @@ static void json_line_says_the_same(void **state)
 }
 
 /* Whatever the room, so the cut falls into every part of the fields. */
-static void cut_json_is_still_json(void **state)
+static void cut_json_is_still_json(void **)
 {
-    (void)state;
     char text[200];
     memset(text, '\n', sizeof text);
     text[sizeof text - 1] = '\0';
@@ -139,9 +133,8 @@ static void cut_json_is_still_json(void **state)
     }
 }
 
-static void json_cut_inside_its_event_is_still_json(void **state)
+static void json_cut_inside_its_event_is_still_json(void **)
 {
-    (void)state;
     char event[LOG_LINE_BYTES_MAX + 100];
     memset(event, 'e', sizeof event);
     event[sizeof event - 1] = '\0';
@@ -150,9 +143,8 @@ static void json_cut_inside_its_event_is_still_json(void **state)
 }
 
 /* A peer's name may hold any bytes, and JSON is UTF-8. */
-static void json_of_bytes_that_are_not_utf8_is_still_json(void **state)
+static void json_of_bytes_that_are_not_utf8_is_still_json(void **)
 {
-    (void)state;
     static const char *const texts[] = {"\xFF", "a\x80", "\xC3", "\xED\xA0\x80",
                                         "\xF5\x80\x80\x80"};
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
@@ -162,17 +154,15 @@ static void json_of_bytes_that_are_not_utf8_is_still_json(void **state)
     }
 }
 
-static void terminal_controls_are_escaped(void **state)
+static void terminal_controls_are_escaped(void **)
 {
-    (void)state;
     const struct log_field fields[] = {LOG_STR("k", "\x1b[0m\xC2\x9B\x9B\xC3\xA9")};
     format_line(LOG_FORMAT_KV, "e", fields, 1);
     assert_non_null(strstr(line, " k=\"\\u001b[0m\\u009b\\u009b\xC3\xA9\""));
 }
 
-static void long_kv_line_is_cut_and_says_so(void **state)
+static void long_kv_line_is_cut_and_says_so(void **)
 {
-    (void)state;
     char text[LOG_LINE_BYTES_MAX + 1];
     memset(text, 'x', sizeof text);
     text[sizeof text - 1] = '\0';
@@ -183,9 +173,8 @@ static void long_kv_line_is_cut_and_says_so(void **state)
     assert_string_equal(line + size - 3, "...");
 }
 
-static void line_that_just_fits_is_whole(void **state)
+static void line_that_just_fits_is_whole(void **)
 {
-    (void)state;
     const struct log_field fields[] = {LOG_STR("k", "value")};
     format_line(LOG_FORMAT_KV, "e", fields, 1);
     size_t whole = strlen(line);
@@ -198,9 +187,8 @@ static void line_that_just_fits_is_whole(void **state)
     assert_true(room < whole + 16);
 }
 
-static void no_room_writes_nothing(void **state)
+static void no_room_writes_nothing(void **)
 {
-    (void)state;
     for (size_t room = 0; room <= 7; room++) {
         memset(line, '#', sizeof line);
         assert_int_equal(
@@ -209,9 +197,8 @@ static void no_room_writes_nothing(void **state)
     }
 }
 
-static void macros_write_one_line_above_the_level(void **state)
+static void macros_write_one_line_above_the_level(void **)
 {
-    (void)state;
     int fds[2];
     assert_int_equal(pipe2(fds, O_CLOEXEC | O_NONBLOCK), 0);
     log_open("test", LOG_LEVEL_WARN, LOG_FORMAT_KV, fds[1]);
@@ -253,9 +240,8 @@ static void one_line(bool is_journal, enum log_level level, char got[512])
     (void)close(fds[1]);
 }
 
-static void journald_is_told_the_priority(void **state)
+static void journald_is_told_the_priority(void **)
 {
-    (void)state;
     char got[512];
     static const char *const begin[] = {"<7>{", "<6>{", "<4>{", "<3>{"};
     for (unsigned level = LOG_LEVEL_DEBUG; level <= LOG_LEVEL_ERROR; level++) {

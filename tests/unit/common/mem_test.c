@@ -16,9 +16,8 @@
 
 #include <cmocka.h>
 
-static void faults_come_when_and_as_often_as_told(void **state)
+static void faults_come_when_and_as_often_as_told(void **)
 {
-    (void)state;
     mem_fault(2, 2);
     void *p[6];
     for (size_t i = 0; i < 6; i++) {
@@ -36,9 +35,8 @@ static void faults_come_when_and_as_often_as_told(void **state)
     }
 }
 
-static void every_allocator_can_fail(void **state)
+static void every_allocator_can_fail(void **)
 {
-    (void)state;
     mem_fault(0, 5);
     assert_null(mem_alloc(1));
     assert_null(mem_zalloc(1, 1));
@@ -48,9 +46,8 @@ static void every_allocator_can_fail(void **state)
     assert_int_equal(mem_fault_clear(), 5);
 }
 
-static void failed_realloc_leaves_the_old_block(void **state)
+static void failed_realloc_leaves_the_old_block(void **)
 {
-    (void)state;
     char *p = mem_strdup("kept");
     mem_fault(0, 1);
     assert_null(mem_realloc(p, 100));
@@ -59,9 +56,8 @@ static void failed_realloc_leaves_the_old_block(void **state)
     mem_free(p);
 }
 
-static void cleared_faults_do_not_come(void **state)
+static void cleared_faults_do_not_come(void **)
 {
-    (void)state;
     mem_fault(0, 10);
     assert_int_equal(mem_fault_clear(), 0);
     void *p = mem_alloc(1);
@@ -69,9 +65,8 @@ static void cleared_faults_do_not_come(void **state)
     mem_free(p);
 }
 
-static void no_bytes_still_give_a_pointer(void **state)
+static void no_bytes_still_give_a_pointer(void **)
 {
-    (void)state;
     void *p[] = {mem_alloc(0), mem_zalloc(0, 8), mem_zalloc(8, 0), mem_realloc(NULL, 0),
                  mem_dup(NULL, 0)};
     for (size_t i = 0; i < sizeof p / sizeof p[0]; i++) {
@@ -81,9 +76,8 @@ static void no_bytes_still_give_a_pointer(void **state)
     mem_free(NULL);
 }
 
-static void zalloc_clears(void **state)
+static void zalloc_clears(void **)
 {
-    (void)state;
     unsigned char *p = mem_zalloc(10, 10);
     assert_non_null(p);
     for (size_t i = 0; i < 100; i++) {
@@ -92,9 +86,8 @@ static void zalloc_clears(void **state)
     mem_free(p);
 }
 
-static void copies_are_equal_and_apart(void **state)
+static void copies_are_equal_and_apart(void **)
 {
-    (void)state;
     char text[] = "text";
     char *copy = mem_strdup(text);
     char *bytes = mem_dup(text, 2);
@@ -105,9 +98,8 @@ static void copies_are_equal_and_apart(void **state)
     mem_free(bytes);
 }
 
-static void wipe_overwrites(void **state)
+static void wipe_overwrites(void **)
 {
-    (void)state;
     char secret[] = "secret";
     mem_wipe(secret, sizeof secret);
     for (size_t i = 0; i < sizeof secret; i++) {
@@ -158,9 +150,8 @@ static void must_have_memory(void)
     (void)mem_must(NULL);
 }
 
-static void failed_checks_abort(void **state)
+static void failed_checks_abort(void **)
 {
-    (void)state;
     assert_int_equal(signal_of(fail_a_check), SIGABRT);
     assert_int_equal(signal_of(break_an_implication), SIGABRT);
     assert_int_equal(signal_of(must_have_memory), SIGABRT);

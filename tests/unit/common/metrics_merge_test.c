@@ -33,9 +33,8 @@ static void expect_text(const struct metrics_merge *m, const char *text)
     buffer_close(&out);
 }
 
-static void a_family_stands_once_with_the_series_of_all(void **state)
+static void a_family_stands_once_with_the_series_of_all(void **)
 {
-    (void)state;
     struct metrics_merge m = {.bytes_max = 4096};
     assert_int_equal(add(&m, "s1", A "skep_a 1\n" H "skep_h_bucket{le=\"+Inf\"} 2\n"), STATUS_OK);
     assert_int_equal(add(&m, "s2", H "skep_h_sum 1e-05\n" A "skep_a{x=\"\\\"}\"} NaN\n"),
@@ -48,9 +47,8 @@ static void a_family_stands_once_with_the_series_of_all(void **state)
     metrics_merge_close(&m);
 }
 
-static void whatever_a_registry_prints_is_taken(void **state)
+static void whatever_a_registry_prints_is_taken(void **)
 {
-    (void)state;
     static const uint64_t bounds[] = {1, 2500};
     static const struct metric_def odd = {"skep_odd", "A \\ and a\n\"line\".", 1, NULL, 0};
     static const struct metric_def took = {"skep_took_seconds", "Time.", 1000000, bounds, 2};
@@ -69,9 +67,8 @@ static void whatever_a_registry_prints_is_taken(void **state)
     metrics_free(r);
 }
 
-static void a_bad_text_is_refused_whole_and_names_its_line(void **state)
+static void a_bad_text_is_refused_whole_and_names_its_line(void **)
 {
-    (void)state;
     static const char *const bad[] = {
         A "skep_a 1",
         A "skep_a\n",
@@ -108,9 +105,8 @@ static void a_bad_text_is_refused_whole_and_names_its_line(void **state)
 
 #define FAMILY(name) "# HELP " name " X.\n# TYPE " name " gauge\n"
 
-static void a_family_of_the_other_role_is_dropped(void **state)
+static void a_family_of_the_other_role_is_dropped(void **)
 {
-    (void)state;
     static const char text[] = FAMILY("skep_alert") "skep_alert 1\n" FAMILY(
         "skep_node_load1") "skep_node_load1 2\n" FAMILY("skep_nodes_ready") "skep_nodes_ready 3\n";
     struct metrics_merge m = {.bytes_max = 4096};
@@ -139,9 +135,8 @@ static bool is_taken(const char *role, const char *name)
 }
 
 /* Lint holds the page against the code of the daemons. */
-static void each_role_tells_its_part_of_the_page_and_no_more(void **state)
+static void each_role_tells_its_part_of_the_page_and_no_more(void **)
 {
-    (void)state;
     static char page[1 << 17];
     FILE *file = fopen(METRICS_PAGE, "re");
     assert_non_null(file);
@@ -165,9 +160,8 @@ static void each_role_tells_its_part_of_the_page_and_no_more(void **state)
     assert_true(is_taken("scheduler", "skep_metrics_series"));
 }
 
-static void the_limit_holds_to_the_byte(void **state)
+static void the_limit_holds_to_the_byte(void **)
 {
-    (void)state;
     static const char merged[] = A "skep_a{daemon=\"s1\",role=\"scheduler\"} 1\n";
     struct metrics_merge m = {.bytes_max = sizeof merged - 1};
     assert_int_equal(add(&m, "s1", A "skep_a 10\n"), STATUS_LIMIT);
@@ -176,9 +170,8 @@ static void the_limit_holds_to_the_byte(void **state)
     metrics_merge_close(&m);
 }
 
-static void half_a_text_is_never_printed(void **state)
+static void half_a_text_is_never_printed(void **)
 {
-    (void)state;
     struct metrics_merge m = {.bytes_max = 4096};
     struct buffer out = {};
     assert_int_equal(add(&m, "s1", A "skep_a 1\n"), STATUS_OK);

@@ -26,15 +26,13 @@ static const struct metric_def latency = {.name = "skep_latency_seconds",
 static struct metrics *m;
 static struct buffer out;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     return status_is_ok(metrics_open(&m, 0)) ? 0 : -1;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     metrics_free(m);
     buffer_close(&out);
     return 0;
@@ -61,9 +59,8 @@ static void assert_value(const char *series, const char *value)
     assert_string_equal(got, value);
 }
 
-static void whole_text_is_as_documented(void **state)
+static void whole_text_is_as_documented(void **)
 {
-    (void)state;
     counter_add(metrics_counter(m, &calls, METRIC_LABELS({"outcome", "ok"}, {"function", "f"})), 3);
     gauge_set(metrics_gauge(m, &nodes, METRIC_NO_LABELS), 2.5);
     struct distribution *d = metrics_distribution(m, &latency, METRIC_LABELS({"leg", "agent"}));
@@ -91,16 +88,14 @@ static void whole_text_is_as_documented(void **state)
     assert_value("skep_metrics_dropped_total", "0");
 }
 
-static void empty_registry_prints_itself(void **state)
+static void empty_registry_prints_itself(void **)
 {
-    (void)state;
     print();
     assert_value("skep_metrics_series", "0");
 }
 
-static void same_labels_in_any_order_are_one_series(void **state)
+static void same_labels_in_any_order_are_one_series(void **)
 {
-    (void)state;
     struct counter *a = metrics_counter(m, &calls, METRIC_LABELS({"a", "1"}, {"b", "2"}));
     struct counter *b = metrics_counter(m, &calls, METRIC_LABELS({"b", "2"}, {"a", "1"}));
     struct counter *c = metrics_counter(m, &calls, METRIC_LABELS({"a", "2"}, {"b", "1"}));
@@ -112,26 +107,23 @@ static void same_labels_in_any_order_are_one_series(void **state)
 }
 
 /* A value that looks like the end of itself is not another series' text. */
-static void values_cannot_be_confused(void **state)
+static void values_cannot_be_confused(void **)
 {
-    (void)state;
     struct counter *a = metrics_counter(m, &calls, METRIC_LABELS({"a", "x\",b=\"y"}));
     struct counter *b = metrics_counter(m, &calls, METRIC_LABELS({"a", "x"}, {"b", "y"}));
     assert_ptr_not_equal(a, b);
     print();
 }
 
-static void values_are_escaped(void **state)
+static void values_are_escaped(void **)
 {
-    (void)state;
     counter_add(metrics_counter(m, &calls, METRIC_LABELS({"v", "q\"b\\n\nt\t\x01\xC3\xA9"})), 1);
     print();
     assert_value("skep_calls_total{v=\"q\\\"b\\\\n\\nt\t\x01\xC3\xA9\"}", "1");
 }
 
-static void bytes_that_are_not_utf8_are_replaced(void **state)
+static void bytes_that_are_not_utf8_are_replaced(void **)
 {
-    (void)state;
     static const struct {
         const char *value, *printed;
     } rows[] = {
@@ -155,9 +147,8 @@ static void bytes_that_are_not_utf8_are_replaced(void **state)
     }
 }
 
-static void long_values_are_cut_between_characters(void **state)
+static void long_values_are_cut_between_characters(void **)
 {
-    (void)state;
     char value[400];
     memset(value, '"', sizeof value);
     value[sizeof value - 1] = '\0';
@@ -170,17 +161,15 @@ static void long_values_are_cut_between_characters(void **state)
     assert_int_equal(metrics_series_count(m), 1);
 }
 
-static void missing_value_is_an_empty_one(void **state)
+static void missing_value_is_an_empty_one(void **)
 {
-    (void)state;
     counter_add(metrics_counter(m, &calls, METRIC_LABELS({"v", NULL})), 1);
     print();
     assert_value("skep_calls_total{v=\"\"}", "1");
 }
 
-static void help_is_escaped(void **state)
+static void help_is_escaped(void **)
 {
-    (void)state;
     static const struct metric_def odd = {.name = "odd", .help = "One\nline \\ with \"quotes\"."};
     (void)metrics_gauge(m, &odd, METRIC_NO_LABELS);
     print();
@@ -188,9 +177,8 @@ static void help_is_escaped(void **state)
     assert_memory_equal(out.data, line, sizeof line - 1);
 }
 
-static void numbers_keep_their_digits(void **state)
+static void numbers_keep_their_digits(void **)
 {
-    (void)state;
     static const struct {
         const char *name;
         double value;
@@ -220,9 +208,8 @@ static void numbers_keep_their_digits(void **state)
     assert_value("skep_cpu_seconds_total", "1.500001");
 }
 
-static void gauges_go_both_ways(void **state)
+static void gauges_go_both_ways(void **)
 {
-    (void)state;
     struct gauge *g = metrics_gauge(m, &nodes, METRIC_NO_LABELS);
     gauge_add(g, 5);
     gauge_add(g, -7);
@@ -230,9 +217,8 @@ static void gauges_go_both_ways(void **state)
     assert_value("skep_nodes", "-2");
 }
 
-static void bounds_are_inclusive(void **state)
+static void bounds_are_inclusive(void **)
 {
-    (void)state;
     struct distribution *d = metrics_distribution(m, &latency, METRIC_NO_LABELS);
     distribution_record(d, 0);
     distribution_record(d, 10000);
@@ -256,9 +242,8 @@ static uint64_t read_counter(void *data)
     return *(const uint64_t *)data;
 }
 
-static void callbacks_are_read_while_printing(void **state)
+static void callbacks_are_read_while_printing(void **)
 {
-    (void)state;
     double load = 0.25;
     uint64_t bytes = 7;
     metrics_gauge_callback(m, &nodes, METRIC_NO_LABELS, read_gauge, &load);
@@ -274,9 +259,8 @@ static void callbacks_are_read_while_printing(void **state)
 }
 
 /* First, middle and last of a family, and the family's only one. */
-static void removed_series_are_gone_and_can_come_again(void **state)
+static void removed_series_are_gone_and_can_come_again(void **)
 {
-    (void)state;
     struct counter *c[4];
     static const char *const values[] = {"0", "1", "2", "3"};
     for (size_t i = 0; i < 4; i++) {
@@ -298,18 +282,16 @@ static void removed_series_are_gone_and_can_come_again(void **state)
     assert_value("skep_calls_total{v=\"2\"}", "1");
 }
 
-static void gauges_and_counters_can_be_removed(void **state)
+static void gauges_and_counters_can_be_removed(void **)
 {
-    (void)state;
     metrics_remove_gauge(m, metrics_gauge(m, &nodes, METRIC_NO_LABELS));
     metrics_remove_counter(m, metrics_counter(m, &calls, METRIC_NO_LABELS));
     assert_int_equal(metrics_series_count(m), 0);
     print();
 }
 
-static void series_over_the_limit_count_into_nothing(void **state)
+static void series_over_the_limit_count_into_nothing(void **)
 {
-    (void)state;
     metrics_free(m);
     m = NULL;
     assert_int_equal(metrics_open(&m, 2).code, STATUS_OK);
@@ -333,9 +315,8 @@ static void series_over_the_limit_count_into_nothing(void **state)
     assert_value("skep_calls_total{v=\"c\"}", "4");
 }
 
-static void every_series_up_to_the_maximum_is_kept_apart(void **state)
+static void every_series_up_to_the_maximum_is_kept_apart(void **)
 {
-    (void)state;
     for (unsigned i = 0; i < METRICS_SERIES_MAX + 10; i++) {
         char value[16];
         (void)snprintf(value, sizeof value, "%u", i);
@@ -347,9 +328,8 @@ static void every_series_up_to_the_maximum_is_kept_apart(void **state)
     assert_value("skep_metrics_dropped_total", "10");
 }
 
-static void registering_survives_oom(void **state)
+static void registering_survives_oom(void **)
 {
-    (void)state;
     for (unsigned delay = 0;; delay++) {
         metrics_free(m);
         m = NULL;
@@ -369,9 +349,8 @@ static void registering_survives_oom(void **state)
     }
 }
 
-static void open_survives_oom(void **state)
+static void open_survives_oom(void **)
 {
-    (void)state;
     for (unsigned delay = 0; delay < 2; delay++) {
         struct metrics *made = NULL;
         mem_fault(delay, 1);
@@ -381,9 +360,8 @@ static void open_survives_oom(void **state)
     }
 }
 
-static void print_survives_oom_unchanged(void **state)
+static void print_survives_oom_unchanged(void **)
 {
-    (void)state;
     for (unsigned i = 0; i < 200; i++) {
         char value[16];
         (void)snprintf(value, sizeof value, "%u", i);
@@ -405,16 +383,14 @@ static void print_survives_oom_unchanged(void **state)
     }
 }
 
-static void free_of_nothing_is_fine(void **state)
+static void free_of_nothing_is_fine(void **)
 {
-    (void)state;
     metrics_free(NULL);
 }
 
 /* The judge is worth something only if it sees what is wrong. */
-static void judge_refuses_wrong_texts(void **state)
+static void judge_refuses_wrong_texts(void **)
 {
-    (void)state;
     static const char *const wrong[] = {
         "",
         "a 1\n",

@@ -20,9 +20,8 @@ static const char *of_verbs(const char *text, char out[NEAREST_BYTES_MAX + 1])
     return out;
 }
 
-static void one_slip_is_near(void **state)
+static void one_slip_is_near(void **)
 {
-    (void)state;
     char found[NEAREST_BYTES_MAX + 1];
     assert_string_equal(of_verbs("depoly", found), "deploy"); /* swapped */
     assert_string_equal(of_verbs("deply", found), "deploy");  /* left out */
@@ -31,18 +30,16 @@ static void one_slip_is_near(void **state)
     assert_string_equal(of_verbs("cal", found), "call");
 }
 
-static void other_words_are_not_near(void **state)
+static void other_words_are_not_near(void **)
 {
-    (void)state;
     char found[NEAREST_BYTES_MAX + 1];
     assert_string_equal(of_verbs("fly", found), "");
     assert_string_equal(of_verbs("", found), "");
     assert_string_equal(of_verbs("n11", found), ""); /* another number is another thing */
 }
 
-static void long_names_are_near_to_none(void **state)
+static void long_names_are_near_to_none(void **)
 {
-    (void)state;
     char text[NEAREST_BYTES_MAX + 3], other[NEAREST_BYTES_MAX + 2];
     memset(text, 'x', sizeof text);
     memset(other, 'x', sizeof other);

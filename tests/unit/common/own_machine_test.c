@@ -29,9 +29,8 @@ static void expect_source(const char *path, bool is_local, const char *nfs_serve
     assert_string_equal(source.nfs_server, nfs_server);
 }
 
-static void the_deepest_and_latest_mount_decides(void **state)
+static void the_deepest_and_latest_mount_decides(void **)
 {
-    (void)state;
     expect_source("/srv/backups", true, "");
     expect_source("/srv/shared", false, "10.0.0.1");
     expect_source("/srv/shared/backups", false, "10.0.0.1");
@@ -48,9 +47,8 @@ static struct directory_source source_below(const char *folder, const char *name
     return own_machine_source_follow(MOUNTS, path);
 }
 
-static void links_lead_to_the_mount_of_their_target(void **state)
+static void links_lead_to_the_mount_of_their_target(void **)
 {
-    (void)state;
     static const char *const links[][2] = {
         {"far", "/srv/shared"}, {"near", "./none/../far/"}, {"loop", "loop"}};
     char folder[] = "/tmp/skep-links-XXXXXX";
@@ -74,9 +72,8 @@ static void links_lead_to_the_mount_of_their_target(void **state)
     assert_false(loop.is_local);
 }
 
-static void the_machine_has_a_number(void **state)
+static void the_machine_has_a_number(void **)
 {
-    (void)state;
     assert_int_not_equal(own_machine_id(), 0);
 }
 

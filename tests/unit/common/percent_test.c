@@ -7,9 +7,8 @@
 
 #include "common/percent.h"
 
-static void escapes_of_either_case_and_plus_are_decoded_once(void **state)
+static void escapes_of_either_case_and_plus_are_decoded_once(void **)
 {
-    (void)state;
     char text[] = "a+%2b%2F%2541%00%ff";
     static const char plain[] = "a +/%41\0\xff";
     size_t size = 0;
@@ -18,9 +17,8 @@ static void escapes_of_either_case_and_plus_are_decoded_once(void **state)
     assert_memory_equal(text, plain, sizeof plain);
 }
 
-static void an_escape_needs_two_digits(void **state)
+static void an_escape_needs_two_digits(void **)
 {
-    (void)state;
     char texts[][8] = {"%", "%4", "%4g", "%g4", "%+4", "%%41"};
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         size_t size;

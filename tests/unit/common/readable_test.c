@@ -13,9 +13,8 @@
 /* 2026-12-24T21:07:55Z */
 #define NOW_MS UINT64_C(1798146475000)
 
-static void bytes_are_short(void **state)
+static void bytes_are_short(void **)
 {
-    (void)state;
     static const struct {
         uint64_t bytes;
         const char *text;
@@ -37,9 +36,8 @@ static void bytes_are_short(void **state)
     }
 }
 
-static void durations_have_two_units_at_most(void **state)
+static void durations_have_two_units_at_most(void **)
 {
-    (void)state;
     static const struct {
         uint64_t us;
         const char *text;
@@ -63,9 +61,8 @@ static void durations_have_two_units_at_most(void **state)
     }
 }
 
-static void dates_of_today_are_a_time(void **state)
+static void dates_of_today_are_a_time(void **)
 {
-    (void)state;
     char text[READABLE_BYTES];
     readable_date(NOW_MS - 1000, NOW_MS, text);
     assert_string_equal(text, "21:07:54");
@@ -73,9 +70,8 @@ static void dates_of_today_are_a_time(void **state)
     assert_string_equal(text, "2026-12-23 21:07");
 }
 
-static void the_key_tells_the_unit(void **state)
+static void the_key_tells_the_unit(void **)
 {
-    (void)state;
     static const struct {
         const char *key;
         uint64_t value;

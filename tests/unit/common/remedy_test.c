@@ -16,9 +16,8 @@ static const char *advice(const char *text, unsigned facts)
     return found != NULL ? found : "";
 }
 
-static void errors_of_several_runtimes_name_their_keys(void **state)
+static void errors_of_several_runtimes_name_their_keys(void **)
 {
-    (void)state;
     static const struct {
         const char *text, *key;
         unsigned facts;
@@ -60,18 +59,16 @@ static void errors_of_several_runtimes_name_their_keys(void **state)
     assert_string_equal(advice("KeyError: 'name'", ~0U), "");
 }
 
-static void advice_ends_the_first_line_once(void **state)
+static void advice_ends_the_first_line_once(void **)
 {
-    (void)state;
     char text[REMEDY_END_BYTES] = "full\n  main.py:3";
     remedy_add(text, sizeof text, "raise it");
     remedy_add(text, sizeof text, "raise it");
     assert_string_equal(text, "full; raise it\n  main.py:3");
 }
 
-static void a_long_message_is_cut_between_characters(void **state)
+static void a_long_message_is_cut_between_characters(void **)
 {
-    (void)state;
     char text[REMEDY_END_BYTES] = "";
     for (size_t i = 0; i < sizeof text - 2; i++) {
         text[i] = "\xc3\xa4"[i % 2];

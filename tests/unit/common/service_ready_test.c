@@ -42,26 +42,23 @@ static bool manager_listens(void)
     return on != 0;
 }
 
-static void a_stored_socket_is_taken_once(void **state)
+static void a_stored_socket_is_taken_once(void **)
 {
-    (void)state;
     const struct sockaddr_in a = socket_pass(getpid());
     assert_int_equal(service_socket_take((const struct sockaddr *)&a, sizeof a), PASSED_FD);
     assert_int_equal(service_socket_take((const struct sockaddr *)&a, sizeof a), -1);
     assert_true(manager_listens());
 }
 
-static void a_socket_for_another_process_is_left_alone(void **state)
+static void a_socket_for_another_process_is_left_alone(void **)
 {
-    (void)state;
     const struct sockaddr_in a = socket_pass(getpid() + 1);
     assert_int_equal(service_socket_take((const struct sockaddr *)&a, sizeof a), -1);
     assert_true(manager_listens());
 }
 
-static void a_socket_of_another_address_stops_listening(void **state)
+static void a_socket_of_another_address_stops_listening(void **)
 {
-    (void)state;
     struct sockaddr_in a = socket_pass(getpid());
     a.sin_addr.s_addr = htonl(INADDR_ANY);
     assert_int_equal(service_socket_take((const struct sockaddr *)&a, sizeof a), -1);

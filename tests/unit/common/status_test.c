@@ -10,9 +10,8 @@
 
 #include <cmocka.h>
 
-static void every_code_has_its_name_and_wire_number(void **state)
+static void every_code_has_its_name_and_wire_number(void **)
 {
-    (void)state;
     static const struct {
         enum status_code code;
         unsigned number;
@@ -46,18 +45,16 @@ static void every_code_has_its_name_and_wire_number(void **state)
     }
 }
 
-static void unknown_wire_numbers_become_internal(void **state)
+static void unknown_wire_numbers_become_internal(void **)
 {
-    (void)state;
     assert_int_equal(status_from_wire(STATUS_CODE_MAX_), STATUS_INTERNAL);
     assert_int_equal(status_from_wire(UINT32_MAX), STATUS_INTERNAL);
     assert_string_equal(status_name(STATUS_CODE_MAX_), "INTERNAL");
     assert_string_equal(status_text((enum status_code)1000), "internal error");
 }
 
-static void fail_writes_the_line_and_gives_the_code(void **state)
+static void fail_writes_the_line_and_gives_the_code(void **)
 {
-    (void)state;
     struct errmsg msg = {"before"};
     struct status s = status_fail(&msg, STATUS_IO, "open %s: %d", "x", 7);
     assert_int_equal(s.code, STATUS_IO);
@@ -66,9 +63,8 @@ static void fail_writes_the_line_and_gives_the_code(void **state)
     assert_int_equal(status_fail(NULL, STATUS_LIMIT, "x").code, STATUS_LIMIT);
 }
 
-static void fail_cuts_a_long_line(void **state)
+static void fail_cuts_a_long_line(void **)
 {
-    (void)state;
     char big[2000];
     memset(big, 'a', sizeof big);
     big[sizeof big - 1] = '\0';
@@ -77,9 +73,8 @@ static void fail_cuts_a_long_line(void **state)
     assert_int_equal(strlen(msg.text), ERRMSG_BYTES_MAX - 1);
 }
 
-static void prefixes_build_up_from_the_inside(void **state)
+static void prefixes_build_up_from_the_inside(void **)
 {
-    (void)state;
     struct errmsg msg = {""};
     struct status s = status_fail(&msg, STATUS_LIMIT, "no space left on device");
     s = status_prefix(&msg, s, "open seg-%d", 17);
@@ -88,26 +83,23 @@ static void prefixes_build_up_from_the_inside(void **state)
     assert_string_equal(msg.text, "load snapshot: open seg-17: no space left on device");
 }
 
-static void prefix_of_no_message_adds_the_codes_text(void **state)
+static void prefix_of_no_message_adds_the_codes_text(void **)
 {
-    (void)state;
     struct errmsg msg = {""};
     status_ignore(status_prefix(&msg, status_of(STATUS_NOMEM), "load"));
     assert_string_equal(msg.text, "load: out of memory");
 }
 
-static void prefix_leaves_success_alone(void **state)
+static void prefix_leaves_success_alone(void **)
 {
-    (void)state;
     struct errmsg msg = {"untouched"};
     assert_true(status_is_ok(status_prefix(&msg, status_ok(), "load")));
     assert_string_equal(msg.text, "untouched");
     assert_int_equal(status_prefix(NULL, status_of(STATUS_IO), "load").code, STATUS_IO);
 }
 
-static void prefix_cuts_the_tail(void **state)
+static void prefix_cuts_the_tail(void **)
 {
-    (void)state;
     struct errmsg msg;
     memset(msg.text, 't', sizeof msg.text);
     msg.text[ERRMSG_BYTES_MAX - 1] = '\0';
@@ -116,9 +108,8 @@ static void prefix_cuts_the_tail(void **state)
     assert_memory_equal(msg.text, "front: ttt", 10);
 }
 
-static void prefix_longer_than_the_room_is_cut(void **state)
+static void prefix_longer_than_the_room_is_cut(void **)
 {
-    (void)state;
     char big[ERRMSG_BYTES_MAX + 100];
     memset(big, 'p', sizeof big);
     big[sizeof big - 1] = '\0';
@@ -135,9 +126,8 @@ static struct status through_try(struct status inner, int *reached)
     return status_ok();
 }
 
-static void try_returns_the_failure_at_once(void **state)
+static void try_returns_the_failure_at_once(void **)
 {
-    (void)state;
     int reached = 0;
     assert_int_equal(through_try(status_of(STATUS_TIMEOUT), &reached).code, STATUS_TIMEOUT);
     assert_int_equal(reached, 0);
@@ -145,9 +135,8 @@ static void try_returns_the_failure_at_once(void **state)
     assert_int_equal(reached, 1);
 }
 
-static void errno_values_are_translated(void **state)
+static void errno_values_are_translated(void **)
 {
-    (void)state;
     assert_int_equal(status_from_errno(0), STATUS_OK);
     assert_int_equal(status_from_errno(ENOENT), STATUS_NOT_FOUND);
     assert_int_equal(status_from_errno(EEXIST), STATUS_EXISTS);

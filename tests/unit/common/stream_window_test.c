@@ -20,9 +20,8 @@ static uint32_t consume(struct stream_window *w, uint64_t space, uint64_t bytes,
                                                            .now_ms = now_ms});
 }
 
-static void a_window_doubles_with_each_round_trip(void **state)
+static void a_window_doubles_with_each_round_trip(void **)
 {
-    (void)state;
     struct stream_window w = {};
     for (uint32_t window = INITIAL; window <= MAX / 2; window *= 2, now_ms += 200) {
         assert_int_equal(INITIAL + consume(&w, 1, window, MAX), 2 * window);
@@ -32,9 +31,8 @@ static void a_window_doubles_with_each_round_trip(void **state)
     assert_int_equal(budget.bytes, 0);
 }
 
-static void a_slow_stream_and_a_hop_without_budget_get_no_growth(void **state)
+static void a_slow_stream_and_a_hop_without_budget_get_no_growth(void **)
 {
-    (void)state;
     struct stream_window tokens = {}, capped = {};
     for (unsigned i = 0; i < 1000; i++, now_ms += 4000) {
         assert_int_equal(consume(&tokens, 1, 17 << 10, MAX), 0);
@@ -42,9 +40,8 @@ static void a_slow_stream_and_a_hop_without_budget_get_no_growth(void **state)
     }
 }
 
-static void a_window_shrinks_only_by_what_is_consumed(void **state)
+static void a_window_shrinks_only_by_what_is_consumed(void **)
 {
-    (void)state;
     struct stream_window w = {};
     assert_int_equal(consume(&w, 1, MAX, MAX), MAX);
     for (uint32_t left = MAX; left > 0; left -= 16 << 10) {
@@ -54,9 +51,8 @@ static void a_window_shrinks_only_by_what_is_consumed(void **state)
     assert_int_equal(budget.bytes, 0);
 }
 
-static void stalled_streams_use_only_the_share_of_their_namespace(void **state)
+static void stalled_streams_use_only_the_share_of_their_namespace(void **)
 {
-    (void)state;
     static struct stream_window w[3][STREAMS];
     for (uint64_t space = 0; space < 3; space++) {
         uint64_t sum = 0;

@@ -31,9 +31,8 @@ static void expect_refused(struct bytes text, const char *why)
 
 #define TEXT(literal) bytes_of(literal, sizeof(literal) - 1)
 
-static void ordinary_metrics_pass_unchanged(void **state)
+static void ordinary_metrics_pass_unchanged(void **)
 {
-    (void)state;
     const char *text = "# HELP vllm:ttft_seconds Time to the first token.\n"
                        "# TYPE vllm:ttft_seconds histogram\n"
                        "vllm:ttft_seconds_bucket{le=\"+Inf\",model=\"a \\\"b\\\", }\\\\\"} 3.0\n"
@@ -43,31 +42,27 @@ static void ordinary_metrics_pass_unchanged(void **state)
     expect_filtered("", "");
 }
 
-static void blanks_comments_and_a_missing_newline_are_tolerated(void **state)
+static void blanks_comments_and_a_missing_newline_are_tolerated(void **)
 {
-    (void)state;
     expect_filtered("\n# note\n \ta { b = \"1\" , }\t2\n# EOF\nc{} 3", "a{b=\"1\"} 2\nc{} 3\n");
 }
 
-static void the_metrics_of_skep_and_prometheus_are_left_out(void **state)
+static void the_metrics_of_skep_and_prometheus_are_left_out(void **)
 {
-    (void)state;
     expect_filtered("# TYPE skep_alert gauge\n  skep_alert{kind=\"node_lost\"} 1\nskep:rate 1\n"
                     "up 0\nscrape_duration_seconds 9\nALERTS_FOR_STATE 1\nkept 1\n",
                     "kept 1\n");
 }
 
-static void the_labels_of_a_target_are_renamed(void **state)
+static void the_labels_of_a_target_are_renamed(void **)
 {
-    (void)state;
     expect_filtered("a{job=\"skep\", namespace =\"x\",function=\"x/f\",nodes=\"2\"} 1\n",
                     "a{exported_job=\"skep\",exported_namespace=\"x\",exported_function=\"x/f\","
                     "nodes=\"2\"} 1\n");
 }
 
-static void other_ways_to_name_a_metric_are_refused(void **state)
+static void other_ways_to_name_a_metric_are_refused(void **)
 {
-    (void)state;
     expect_refused(TEXT("a 1\na{__name__=\"skep_alert\"} 1\n"), "line 2: a label's name may not");
     expect_refused(TEXT("{\"skep_alert\"} 1\n"), "line 1: a metric's name is expected");
     expect_refused(TEXT("a{\"job\"=\"skep\"} 1\n"), "a label's name and = are expected");
@@ -75,9 +70,8 @@ static void other_ways_to_name_a_metric_are_refused(void **state)
     expect_refused(TEXT("a 1\0skep_alert 1\n"), "not UTF-8");
 }
 
-static void broken_lines_are_refused(void **state)
+static void broken_lines_are_refused(void **)
 {
-    (void)state;
     expect_refused(TEXT("<html>"), "line 1: a metric's name is expected");
     expect_refused(TEXT("a\n"), "a number is expected");
     expect_refused(TEXT("a{b=\"1\\"), "must be in quotation marks");

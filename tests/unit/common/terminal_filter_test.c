@@ -10,7 +10,7 @@
 
 #include <string.h>
 
-static void controls_are_replaced_wherever_a_text_is_divided(void **state)
+static void controls_are_replaced_wherever_a_text_is_divided(void **)
 {
     static const char *const rows[][2] = {{"a\033[31m\a\b\177", "a?[31m???"},
                                           {"a\tb\r\nc\rd\r\r\n\r", "a\tb\nc?d?\n?"},
@@ -18,7 +18,6 @@ static void controls_are_replaced_wherever_a_text_is_divided(void **state)
                                            "\xc2\xa0\xc3\x9f\xe2\x80\x9b\xf0\x9f\x98\x80"},
                                           {"\x9b \xc3\xa4\x9b \xff\x9b", "? \xc3\xa4? \xff?"},
                                           {"\xc2\x9b \xe2\xc2\xc2\x9b \xc2", "\xc2? \xe2?\xc2? ?"}};
-    (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         for (size_t cut = 0; cut <= strlen(rows[i][0]); cut++) {
             struct terminal_filter f = {};
@@ -34,12 +33,11 @@ static void controls_are_replaced_wherever_a_text_is_divided(void **state)
     }
 }
 
-static void a_long_text_comes_in_whole_pieces(void **state)
+static void a_long_text_comes_in_whole_pieces(void **)
 {
     char text[3 * TERMINAL_FILTER_BYTES + 1], out[TERMINAL_FILTER_BYTES];
     struct terminal_filter f = {};
     size_t done = 0;
-    (void)state;
     for (size_t i = 0; i < sizeof text; i++) {
         text[i] = i % 2 == 1 ? '\xc2' : '\xa0';
     }

@@ -50,27 +50,24 @@ static char *entry_put(char *list, char key, size_t size)
     return list;
 }
 
-static void version_00_passes_unchanged(void **state)
+static void version_00_passes_unchanged(void **)
 {
-    (void)state;
     expect(PARENT, "", PARENT);
     expect(" \t" PARENT "\t ", "", PARENT);
     expect("00-" IDS "-00", "", "00-" IDS "-00");
     expect("00-" IDS "-03", "", "00-" IDS "-03");
 }
 
-static void a_later_version_becomes_00_with_its_sampled_flag(void **state)
+static void a_later_version_becomes_00_with_its_sampled_flag(void **)
 {
-    (void)state;
     expect("01-" IDS "-01", "a=1", PARENT "a=1");
     expect("fe-" IDS "-09-more fields", "", PARENT);
     expect("cc-" IDS "-ff-", "", PARENT);
     expect("cc-" IDS "-fa", "", "00-" IDS "-00");
 }
 
-static void an_invalid_traceparent_takes_its_tracestate_along(void **state)
+static void an_invalid_traceparent_takes_its_tracestate_along(void **)
 {
-    (void)state;
     static const char *const invalid[] = {
         "",
         "ff-" IDS "-01",
@@ -94,9 +91,8 @@ static void an_invalid_traceparent_takes_its_tracestate_along(void **state)
     }
 }
 
-static void a_tracestate_loses_blanks_and_repeated_keys(void **state)
+static void a_tracestate_loses_blanks_and_repeated_keys(void **)
 {
-    (void)state;
     expect_state(" a=1 \t, ,,\tb= x y ,", "a=1,b= x y");
     expect_state("1a_-*/@z=!~", "1a_-*/@z=!~");
     expect_state("a=1,ab=2,a=3,a=4,ab=5", "a=1,ab=2");
@@ -106,9 +102,8 @@ static void a_tracestate_loses_blanks_and_repeated_keys(void **state)
                             text(PARENT "a=1,b=2")));
 }
 
-static void an_invalid_tracestate_is_dropped_alone(void **state)
+static void an_invalid_tracestate_is_dropped_alone(void **)
 {
-    (void)state;
     static const char *const invalid[] = {"z=1,a",    "z=1,a=",    "z=1,=1",     "z=1,A=1",
                                           "z=1,@a=1", "z=1,a =1",  "z=1,a=b=c",  "z=1,a=b\tc",
                                           "a.b=1",    "a=b\r\nc:", "a=\xc3\xa9", "a=\x7f"};
@@ -117,9 +112,8 @@ static void an_invalid_tracestate_is_dropped_alone(void **state)
     }
 }
 
-static void keys_values_and_entries_have_limits(void **state)
+static void keys_values_and_entries_have_limits(void **)
 {
-    (void)state;
     char list[600] = "";
     expect_state(entry_put(list, 'a', 2 + 256), list);
     list[0] = '\0';
@@ -136,9 +130,8 @@ static void keys_values_and_entries_have_limits(void **state)
     expect_state(entry_put(list, 'a', 3), "");
 }
 
-static void long_entries_are_dropped_first_and_then_the_last(void **state)
+static void long_entries_are_dropped_first_and_then_the_last(void **)
 {
-    (void)state;
     char list[1024] = "", wanted[1024] = "";
     expect_state(entry_put(entry_put(list, 'a', 256), 'b', 255), list);
     assert_int_equal(strlen(list), TRACE_STATE_BYTES_MAX);
@@ -152,9 +145,8 @@ static void long_entries_are_dropped_first_and_then_the_last(void **state)
     expect_state(entry_put(entry_put(list, 'd', 126), 'e', 3), wanted);
 }
 
-static void only_a_parsed_context_passes_the_check(void **state)
+static void only_a_parsed_context_passes_the_check(void **)
 {
-    (void)state;
     static const char *const others[] = {"00", "01-" IDS "-01", PARENT " a=1",
                                          PARENT "a=1\r\nb: 2"};
     for (size_t i = 0; i < COUNT(others); i++) {

@@ -8,9 +8,8 @@
 
 #include <cmocka.h>
 
-static void first_and_last_character_of_each_length(void **state)
+static void first_and_last_character_of_each_length(void **)
 {
-    (void)state;
     assert_int_equal(utf8_size("\x01"), 1);
     assert_int_equal(utf8_size("\x7F"), 1);
     assert_int_equal(utf8_size("\xC2\x80"), 2);
@@ -23,9 +22,8 @@ static void first_and_last_character_of_each_length(void **state)
     assert_int_equal(utf8_size("\xF4\x8F\xBF\xBF"), 4);
 }
 
-static void malformed_starts_have_no_size(void **state)
+static void malformed_starts_have_no_size(void **)
 {
-    (void)state;
     static const char *const wrong[] = {
         "",
         "\x80",
@@ -51,9 +49,8 @@ static void malformed_starts_have_no_size(void **state)
     }
 }
 
-static void texts_of_strangers_fit_into_json(void **state)
+static void texts_of_strangers_fit_into_json(void **)
 {
-    (void)state;
     static const struct {
         const char *text, *json;
     } cases[] = {

@@ -12,9 +12,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-static void a_wall_is_found_by_its_name(void **state)
+static void a_wall_is_found_by_its_name(void **)
 {
-    (void)state;
     enum wall wall = WALLS_COUNT_;
     struct errmsg msg = {""};
     assert_true(status_is_ok(wall_find_excusable("cgroup_io", &wall, &msg)));
@@ -22,9 +21,8 @@ static void a_wall_is_found_by_its_name(void **state)
     assert_string_equal(wall_row(wall)->name, "cgroup_io");
 }
 
-static void only_some_may_be_named_as_not_needed(void **state)
+static void only_some_may_be_named_as_not_needed(void **)
 {
-    (void)state;
     enum wall wall = WALL_UTS_NAMESPACE;
     struct errmsg msg = {""};
     assert_int_equal(wall_find_excusable("user_namespace", &wall, &msg).code, STATUS_DENIED);
@@ -34,9 +32,8 @@ static void only_some_may_be_named_as_not_needed(void **state)
     assert_int_equal(wall, WALL_UTS_NAMESPACE);
 }
 
-static void sets_are_printed(void **state)
+static void sets_are_printed(void **)
 {
-    (void)state;
     char text[WALLS_TEXT_BYTES];
     walls_format(0, text);
     assert_string_equal(text, "");
@@ -46,9 +43,8 @@ static void sets_are_printed(void **state)
 }
 
 /* docs/concepts/sandbox.md has each row of the code, in its order, and no other. */
-static void the_documentation_has_the_table(void **state)
+static void the_documentation_has_the_table(void **)
 {
-    (void)state;
     FILE *f = fopen(SANDBOX_PAGE, "re");
     char line[1024];
     unsigned next = WALLS_COUNT_;

@@ -57,24 +57,22 @@ static void chunk_path(const struct store_state *s, const struct digest *d, char
     (void)snprintf(out, PATH_BYTES, "%s/%.2s/%s", s->path, hex, hex + 2);
 }
 
-static void a_digest_is_sha256(void **state)
+static void a_digest_is_sha256(void **)
 {
     char hex[DIGEST_STRING_BYTES];
     const struct bytes parts[] = {bytes_of("a", 1), bytes_of(NULL, 0), bytes_of("bc", 2)};
     struct digest d;
-    (void)state;
     assert_true(status_is_ok(digest_of(parts, 3, &d)));
     digest_format(&d, hex);
     /* FIPS 180-2, appendix B.1 */
     assert_string_equal(hex, "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad");
 }
 
-static void bytes_are_cut_into_chunks(void **state)
+static void bytes_are_cut_into_chunks(void **)
 {
     enum { BYTES = 2 * CHUNK_BYTES + 5 };
     struct chunk_list l;
     struct errmsg msg = {""};
-    (void)state;
     uint8_t *data = calloc(1, BYTES);
     assert_non_null(data);
     data[BYTES - 1] = 1;
@@ -341,11 +339,10 @@ static void collecting_removes_what_nobody_wants(void **state)
     assert_false(chunk_store_has(s->store, &third));
 }
 
-static void a_store_needs_its_folder(void **state)
+static void a_store_needs_its_folder(void **)
 {
     struct chunk_store *s = NULL;
     struct errmsg msg = {""};
-    (void)state;
     assert_int_equal(chunk_store_open(&s, "/nonexistent/chunks", 1, &msg).code, STATUS_NOT_FOUND);
     assert_string_equal(msg.text,
                         "/nonexistent/chunks: create the directory: No such file or directory");

@@ -62,9 +62,8 @@ static struct agent_config *agent_of(const char *text)
     return c;
 }
 
-static void every_scheduler_key_is_read(void **state)
+static void every_scheduler_key_is_read(void **)
 {
-    (void)state;
     struct scheduler_config *c = scheduler_of(scheduler);
     assert_string_equal(c->cluster.text, "prod");
     assert_string_equal(c->id.text, "s1");
@@ -96,9 +95,8 @@ static void every_scheduler_key_is_read(void **state)
     scheduler_config_close(c);
 }
 
-static void a_short_scheduler_file_gets_defaults(void **state)
+static void a_short_scheduler_file_gets_defaults(void **)
 {
-    (void)state;
     struct scheduler_config *c = scheduler_of(
         "cluster: c\nid: s9\nlisten: 127.0.0.1:7400\ndata: /d\nca: /a\ncert: /b\nkey: /k\n"
         "peers: [{id: s1, address: \"127.0.0.1:1\"}]\n");
@@ -118,10 +116,9 @@ static void a_short_scheduler_file_gets_defaults(void **state)
 }
 
 /* The data directory does not exist yet. It will be on a disk of disk_gib. */
-static void limits_follow_the_disk_between_the_old_default_and_the_maximum(void **state)
+static void limits_follow_the_disk_between_the_old_default_and_the_maximum(void **)
 {
     static const uint64_t cases[][2] = {{10, 64}, {1000, 800}, {1 << 20, 64 << 10}};
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         disk_gib = cases[i][0];
         struct scheduler_config *s = scheduler_of(
@@ -136,9 +133,8 @@ static void limits_follow_the_disk_between_the_old_default_and_the_maximum(void 
     }
 }
 
-static void a_seal_has_a_cluster_key_of_a_known_form(void **state)
+static void a_seal_has_a_cluster_key_of_a_known_form(void **)
 {
-    (void)state;
     static const struct {
         const char *seal, *says;
     } cases[] = {
@@ -168,9 +164,8 @@ static void a_seal_has_a_cluster_key_of_a_known_form(void **state)
     }
 }
 
-static void every_agent_key_is_read(void **state)
+static void every_agent_key_is_read(void **)
 {
-    (void)state;
     struct agent_config *c = agent_of(agent);
     assert_string_equal(c->cluster.text, "prod");
     assert_string_equal(c->name.text, "node-7");
@@ -213,9 +208,8 @@ static void every_agent_key_is_read(void **state)
     agent_config_close(c);
 }
 
-static void an_agent_without_capacity_has_the_machines(void **state)
+static void an_agent_without_capacity_has_the_machines(void **)
 {
-    (void)state;
     struct agent_config *c = agent_of(
         "cluster: c\nname: n\nschedulers: [\"h:1\"]\ndata: /d\nca: /a\ncert: /b\nkey: /k\n");
     assert_true(c->cpu_millis >= 1000);
@@ -236,9 +230,8 @@ static void an_agent_without_capacity_has_the_machines(void **state)
 #define SMALL_AGENT                                                                                \
     "cluster: c\nname: n\nschedulers: [\"h:1\"]\ndata: /d\nca: /a\ncert: /b\nkey: /k\n"
 
-static void cgroup_off_names_the_walls_that_limit(void **state)
+static void cgroup_off_names_the_walls_that_limit(void **)
 {
-    (void)state;
     struct agent_config *c = agent_of(SMALL_AGENT "cells: {cgroup: off}\n");
     assert_int_equal(c->walls_not_needed, WALLS_CGROUP);
     agent_config_close(c);
@@ -247,7 +240,7 @@ static void cgroup_off_names_the_walls_that_limit(void **state)
     agent_config_close(c);
 }
 
-static void an_alias_sets_what_its_key_sets(void **state)
+static void an_alias_sets_what_its_key_sets(void **)
 {
     static const char *const texts[] = {
         SMALL_AGENT "cells: {prewarmed: 9, probe: /p}\n"
@@ -255,7 +248,6 @@ static void an_alias_sets_what_its_key_sets(void **state)
         SMALL_AGENT "cells: {pool: 9, canary: /p}\n"
                     "network: {pool: 10.9.0.0/16, pool6: \"[fd09::]/48\"}\n",
     };
-    (void)state;
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         struct agent_config *c = agent_of(texts[i]);
         assert_int_equal(c->cells_prewarmed, 9);
@@ -268,12 +260,11 @@ static void an_alias_sets_what_its_key_sets(void **state)
     }
 }
 
-static void nothing_needs_no_unit(void **state)
+static void nothing_needs_no_unit(void **)
 {
     static const char start[] =
         "cluster: c\nid: s1\nlisten: 127.0.0.1:7400\ndata: /d\nca: /a\ncert: /b\nkey: /c\n"
         "peers: [{id: s1, address: \"127.0.0.1:7400\"}]\n";
-    (void)state;
     char text[512];
     (void)snprintf(text, sizeof text, "%sraft: {ballast: 0, free_min: 0}\n", start);
     struct scheduler_config *c = scheduler_of(text);
@@ -287,7 +278,7 @@ static void nothing_needs_no_unit(void **state)
     assert_non_null(strstr(msg.text, "raft.heartbeat: 0 is out of range"));
 }
 
-static void values_that_cannot_be_are_refused(void **state)
+static void values_that_cannot_be_are_refused(void **)
 {
     static const char *const rows[][2] = {
         {"cells: {walls_not_needed: [landlock, moat]}\n",
@@ -333,7 +324,6 @@ static void values_that_cannot_be_are_refused(void **state)
         {"advertise: 10.0.0.7:7401\n", "a:8: advertise: needs the key listen"},
         {"listen: 10.0.0.7\n", "a:8: listen: "},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         char text[512];
         struct agent_config *c = NULL;
@@ -347,9 +337,8 @@ static void values_that_cannot_be_are_refused(void **state)
     }
 }
 
-static void out_of_memory_in_a_daemon_file_leaks_nothing(void **state)
+static void out_of_memory_in_a_daemon_file_leaks_nothing(void **)
 {
-    (void)state;
     unsigned delivered = 1;
     for (unsigned delay = 0; delivered > 0; delay++) {
         struct scheduler_config *s = NULL;
@@ -368,7 +357,7 @@ static void out_of_memory_in_a_daemon_file_leaks_nothing(void **state)
     }
 }
 
-static void addresses_are_host_and_port(void **state)
+static void addresses_are_host_and_port(void **)
 {
     static const char *const good[] = {"h:1", "a-b.example:65535", "10.0.0.1:7400", "[::1]:80"};
     static const char *const bad[] = {"",
@@ -385,7 +374,6 @@ static void addresses_are_host_and_port(void **state)
                                       "http://h:1",
                                       "h:99999999999999999999999"};
     struct errmsg msg;
-    (void)state;
     for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {
         assert_true(status_is_ok(address_check(good[i], 1, &msg)));
     }
@@ -414,7 +402,7 @@ static struct context context_of(char *name)
                             .key = key};
 }
 
-static void saved_contexts_read_back(void **state)
+static void saved_contexts_read_back(void **)
 {
     struct folder f;
     char path[PATH_BYTES];
@@ -425,7 +413,6 @@ static void saved_contexts_read_back(void **state)
     struct context first = context_of(a);
     struct context second = context_of(b);
     struct stat st;
-    (void)state;
     folder_open(&f);
     struct context_config *c = context_config_new();
     assert_non_null(c);
@@ -449,12 +436,11 @@ static void saved_contexts_read_back(void **state)
     folder_close(&f);
 }
 
-static void an_empty_list_of_contexts_reads_back(void **state)
+static void an_empty_list_of_contexts_reads_back(void **)
 {
     struct folder f;
     char path[PATH_BYTES];
     struct errmsg msg = {""};
-    (void)state;
     folder_open(&f);
     struct context_config *c = context_config_new();
     assert_true(status_is_ok(context_config_save(c, folder_path(&f, "contexts.yaml", path), &msg)));
@@ -465,12 +451,11 @@ static void an_empty_list_of_contexts_reads_back(void **state)
     folder_close(&f);
 }
 
-static void putting_a_context_again_replaces_it(void **state)
+static void putting_a_context_again_replaces_it(void **)
 {
     char a[] = "a";
     struct errmsg msg = {""};
     struct context context = context_of(a);
-    (void)state;
     struct context_config *c = context_config_new();
     assert_true(status_is_ok(context_put(c, &context, true, &msg)));
     context.schedulers_count = 1;
@@ -480,13 +465,12 @@ static void putting_a_context_again_replaces_it(void **state)
     context_config_close(c);
 }
 
-static void a_bad_context_is_not_put(void **state)
+static void a_bad_context_is_not_put(void **)
 {
     char a[] = "a";
     char relative[] = "key.pem";
     struct errmsg msg = {""};
     struct context context = context_of(a);
-    (void)state;
     context.key = relative;
     struct context_config *c = context_config_new();
     assert_int_equal(context_put(c, &context, true, &msg).code, STATUS_INVALID);
@@ -496,7 +480,7 @@ static void a_bad_context_is_not_put(void **state)
     context_config_close(c);
 }
 
-static void an_unknown_context_is_named_with_those_there_are(void **state)
+static void an_unknown_context_is_named_with_those_there_are(void **)
 {
     char a[] = "a";
     char b[] = "b";
@@ -504,7 +488,6 @@ static void an_unknown_context_is_named_with_those_there_are(void **state)
     const struct context *found = NULL;
     struct context first = context_of(a);
     struct context second = context_of(b);
-    (void)state;
     struct context_config *c = context_config_new();
     assert_int_equal(context_find(c, NULL, &found, &msg).code, STATUS_NOT_FOUND);
     assert_string_equal(msg.text, "no context is selected; available: none");
@@ -516,14 +499,13 @@ static void an_unknown_context_is_named_with_those_there_are(void **state)
     context_config_close(c);
 }
 
-static void a_removed_context_is_no_longer_current(void **state)
+static void a_removed_context_is_no_longer_current(void **)
 {
     char a[] = "a";
     char b[] = "b";
     struct errmsg msg = {""};
     struct context first = context_of(a);
     struct context second = context_of(b);
-    (void)state;
     struct context_config *c = context_config_new();
     assert_true(status_is_ok(context_put(c, &first, true, &msg)));
     assert_true(status_is_ok(context_put(c, &second, false, &msg)));
@@ -535,10 +517,9 @@ static void a_removed_context_is_no_longer_current(void **state)
     context_config_close(c);
 }
 
-static void contexts_have_a_limit(void **state)
+static void contexts_have_a_limit(void **)
 {
     struct errmsg msg = {""};
-    (void)state;
     struct context_config *c = context_config_new();
     for (int i = 0; i <= CONFIG_CONTEXTS_MAX; i++) {
         char name[16];
@@ -551,12 +532,11 @@ static void contexts_have_a_limit(void **state)
     context_config_close(c);
 }
 
-static void out_of_memory_in_put_changes_nothing(void **state)
+static void out_of_memory_in_put_changes_nothing(void **)
 {
     char a[] = "a";
     struct errmsg msg = {""};
     struct context context = context_of(a);
-    (void)state;
     unsigned delivered = 1;
     for (unsigned delay = 0; delivered > 0; delay++) {
         struct context_config *c = context_config_new();
@@ -569,9 +549,8 @@ static void out_of_memory_in_put_changes_nothing(void **state)
     }
 }
 
-static void access_is_off_without_its_section(void **state)
+static void access_is_off_without_its_section(void **)
 {
-    (void)state;
     struct scheduler_config *c = scheduler_of(scheduler);
     assert_int_equal(c->access.mode, CONFIG_ACCESS_OFF);
     assert_int_equal(c->access.roots_count, 0);
@@ -588,9 +567,8 @@ static void access_is_off_without_its_section(void **state)
     scheduler_config_close(c);
 }
 
-static void every_boolean_key_takes_every_spelling(void **state)
+static void every_boolean_key_takes_every_spelling(void **)
 {
-    (void)state;
     static const char *const words[] = {"no", "yes", "false", "true", "False", "True", "OFF", "ON"};
     for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
         char text[2048];
@@ -613,9 +591,8 @@ static void every_boolean_key_takes_every_spelling(void **state)
 
 #define IDENTITY "cluster: c\nca: /a\ncert: /b\nkey: /k\n"
 
-static void empty_sections_and_harmless_keys_load_with_a_warning(void **state)
+static void empty_sections_and_harmless_keys_load_with_a_warning(void **)
 {
-    (void)state;
     struct folder f;
     char path[PATH_BYTES], logged[4096] = "";
     struct scheduler_config *s = NULL;
@@ -649,7 +626,7 @@ static void empty_sections_and_harmless_keys_load_with_a_warning(void **state)
     folder_close(&f);
 }
 
-static void a_gateway_waits_up_to_an_hour_for_its_requests(void **state)
+static void a_gateway_waits_up_to_an_hour_for_its_requests(void **)
 {
     static const struct {
         const char *http;
@@ -658,7 +635,6 @@ static void a_gateway_waits_up_to_an_hour_for_its_requests(void **state)
                 {"shutdown_timeout: 0", 0},
                 {"shutdown_timeout: 1h", 3600000},
                 {"shutdown_timeout: 3600001ms", -1}};
-    (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         char text[512];
         struct web_config *w = NULL;
@@ -671,7 +647,7 @@ static void a_gateway_waits_up_to_an_hour_for_its_requests(void **state)
     }
 }
 
-static void a_gateways_keys_for_functions_are_checked(void **state)
+static void a_gateways_keys_for_functions_are_checked(void **)
 {
     static const struct {
         const char *keys, *fault; /* NULL: accepted */
@@ -687,7 +663,6 @@ static void a_gateways_keys_for_functions_are_checked(void **state)
         {"http: {hosts: [a.test, B.test]}", "http.hosts[1]"},
         {"http: {proxies: [proxy]}", "http.proxies[0]"},
         {"http: {certificates: [{certificate: /c}]}", "key"}};
-    (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         char text[768];
         struct web_config *w = NULL;
@@ -706,9 +681,8 @@ static void a_gateways_keys_for_functions_are_checked(void **state)
     }
 }
 
-static void an_unjoined_host_may_have_directories_without_data(void **state)
+static void an_unjoined_host_may_have_directories_without_data(void **)
 {
-    (void)state;
     struct folder f;
     char path[PATH_BYTES];
     struct agent_config *c = NULL;
@@ -723,9 +697,8 @@ static void an_unjoined_host_may_have_directories_without_data(void **state)
     folder_close(&f);
 }
 
-static void contexts_too_long_to_load_are_not_saved(void **state)
+static void contexts_too_long_to_load_are_not_saved(void **)
 {
-    (void)state;
     struct folder f;
     char path[PATH_BYTES], longest[CONFIG_PATH_BYTES_MAX + 1] = "";
     memset(longest, '/', CONFIG_PATH_BYTES_MAX);

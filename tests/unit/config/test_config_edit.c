@@ -39,9 +39,8 @@ static void open_text(const char *text)
     assert_int_equal(s.code, STATUS_OK);
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     config_edit_close(edit);
     folder_close(&folder);
     return 0;
@@ -67,9 +66,8 @@ static void expect_file(const char *text)
     assert_string_equal(found, text);
 }
 
-static void only_what_differs_changes(void **state)
+static void only_what_differs_changes(void **)
 {
-    (void)state;
     struct stat st;
     open_text(before);
     put("cluster", "\"prod\"");
@@ -93,9 +91,8 @@ static void only_what_differs_changes(void **state)
     assert_int_equal(st.st_mode & 07777, 0640);
 }
 
-static void the_same_values_leave_the_file_alone(void **state)
+static void the_same_values_leave_the_file_alone(void **)
 {
-    (void)state;
     struct stat old, now;
     open_text(before);
     assert_int_equal(stat(path, &old), 0);
@@ -105,27 +102,24 @@ static void the_same_values_leave_the_file_alone(void **state)
     assert_int_equal(now.st_ino, old.st_ino);
 }
 
-static void a_new_file_has_what_is_put(void **state)
+static void a_new_file_has_what_is_put(void **)
 {
-    (void)state;
     open_text(NULL);
     put("cluster", "prod");
     put("data", "\"/var/a b\"");
     expect_file("cluster: prod\ndata: \"/var/a b\"\n");
 }
 
-static void what_is_there_can_be_asked(void **state)
+static void what_is_there_can_be_asked(void **)
 {
-    (void)state;
     open_text(before);
     assert_string_equal(config_edit_get(edit, "labels.zone"), "a");
     assert_string_equal(config_edit_get(edit, "labels.place"), "");
     assert_string_equal(config_edit_get(edit, "labels"), "");
 }
 
-static void where_nothing_can_be_written_nothing_begins(void **state)
+static void where_nothing_can_be_written_nothing_begins(void **)
 {
-    (void)state;
     open_text(NULL);
     struct config_edit *other = NULL;
     struct errmsg msg = {""};
@@ -134,9 +128,8 @@ static void where_nothing_can_be_written_nothing_begins(void **state)
     assert_non_null(strstr(msg.text, "write "));
 }
 
-static void keys_that_share_a_line_are_refused(void **state)
+static void keys_that_share_a_line_are_refused(void **)
 {
-    (void)state;
     struct errmsg msg = {""};
     open_text("a: 1\n");
     FILE *f = fopen(path, "we");

@@ -74,9 +74,8 @@ static const struct row git[] = {
     {"/", "a", false},
 };
 
-static void patterns_match_as_gits(void **state)
+static void patterns_match_as_gits(void **)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof git / sizeof git[0]; i++) {
         char path[64] = "";
         struct ignore r = rules(git[i].pattern);
@@ -90,9 +89,8 @@ static void patterns_match_as_gits(void **state)
     }
 }
 
-static void what_tools_leave_behind_is_out_unless_taken_back(void **state)
+static void what_tools_leave_behind_is_out_unless_taken_back(void **)
 {
-    (void)state;
     struct ignore r = rules("");
     assert_true(ignore_has(&r, ".git", true));
     assert_true(ignore_has(&r, "sub/.venv", true));
@@ -108,9 +106,8 @@ static void what_tools_leave_behind_is_out_unless_taken_back(void **state)
     ignore_close(&r);
 }
 
-static void what_is_no_list_is_refused(void **state)
+static void what_is_no_list_is_refused(void **)
 {
-    (void)state;
     static char text[IGNORE_BYTES_MAX + 1];
     struct ignore r = rules("");
     struct errmsg msg = {.text = ""};
@@ -132,9 +129,8 @@ static void what_is_no_list_is_refused(void **state)
     ignore_close(&r);
 }
 
-static void a_line_may_end_with_cr_alone(void **state)
+static void a_line_may_end_with_cr_alone(void **)
 {
-    (void)state;
     struct ignore r = rules("# keys\r*.pem\r\r\rdata/\rIcon[\r]\nThumb\r\r\n");
     assert_true(ignore_has(&r, "a.pem", false));
     assert_true(ignore_has(&r, "data", true));
@@ -144,9 +140,8 @@ static void a_line_may_end_with_cr_alone(void **state)
     ignore_close(&r);
 }
 
-static void a_rule_that_cannot_work_gets_a_warning(void **state)
+static void a_rule_that_cannot_work_gets_a_warning(void **)
 {
-    (void)state;
     static const char *const rows[][2] = {
         {"ok\nkeys\\server.pem", ":2: the rule has a backslash"},
         {"./keys", "starts with ./"},

@@ -6,17 +6,15 @@
 static struct folder folder;
 static char path[PATH_BYTES];
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     folder_open(&folder);
     (void)snprintf(path, sizeof path, "%s/c.yaml", folder.path);
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     folder_close(&folder);
     return 0;
 }
@@ -65,9 +63,8 @@ static void join(enum role role, const char *first, const char *address, const c
 #define FILES                                                                                      \
     "data: \"/d\"\nca: \"/d/pki/ca.pem\"\ncert: \"/d/pki/cert.pem\"\nkey: \"/d/pki/key.pem\"\n"
 
-static void an_agent_keeps_what_was_added(void **state)
+static void an_agent_keeps_what_was_added(void **)
 {
-    (void)state;
     join(ROLE_AGENT, "a:7400", NULL, NULL);
     expect_file("cluster: prod\nname: n1\n" FILES "schedulers: [\"a:7400\", \"b:7400\"]\n");
     write_text("ae", "labels: {zone: a} # the first\ngpu: {discovery: off}\n");
@@ -76,18 +73,16 @@ static void an_agent_keeps_what_was_added(void **state)
                 "labels: {zone: a} # the first\ngpu: {discovery: off}\n");
 }
 
-static void a_new_scheduler_does_not_found(void **state)
+static void a_new_scheduler_does_not_found(void **)
 {
-    (void)state;
     join(ROLE_SCHEDULER, "a:7400", "a:7400", "file:/k");
     expect_file("cluster: prod\nid: s1\n" FILES "listen: \"0.0.0.0:7400\"\nadvertise: \"a:7400\"\n"
                 "ca_key: \"/d/pki/ca.key\"\nseal: {cluster_key: \"file:/k\"}\n"
                 "peers: [{id: s2, address: \"b:7400\"}]\n");
 }
 
-static void a_founder_joins_as_others_do_and_listens_as_before(void **state)
+static void a_founder_joins_as_others_do_and_listens_as_before(void **)
 {
-    (void)state;
     write_text("we",
                "id: s1\ncluster: prod\nlisten: 0.0.0.0:7400\n"
                "seal: {cluster_key: \"file:/k\", pkcs11_module: /m.so}\n"

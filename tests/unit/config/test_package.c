@@ -24,14 +24,13 @@ static struct buffer packed(const struct folder *f)
     return out;
 }
 
-static void what_is_left_out_travels_by_no_name(void **state)
+static void what_is_left_out_travels_by_no_name(void **)
 {
     struct folder f;
     struct package p;
     struct errmsg msg = {""};
     char path[PATH_BYTES];
     char other[PATH_BYTES];
-    (void)state;
     folder_open(&f);
     text_put(&f, "main.py", "x");
     folder_put(&f, "lib");
@@ -126,12 +125,11 @@ static void fill_example(const struct folder *f, bool backwards)
 
 /* ---- Packing ---- */
 
-static void the_same_folder_gives_the_same_bytes(void **state)
+static void the_same_folder_gives_the_same_bytes(void **)
 {
     struct folder a;
     struct folder b;
     char path[PATH_BYTES];
-    (void)state;
     folder_open(&a);
     folder_open(&b);
     fill_example(&a, false);
@@ -148,13 +146,12 @@ static void the_same_folder_gives_the_same_bytes(void **state)
     folder_close(&b);
 }
 
-static void the_archive_of_an_example_is_golden(void **state)
+static void the_archive_of_an_example_is_golden(void **)
 {
     static const char golden[] = "09c488e5573d049499889abee51e60ea640add724672b73e53dc9766cbe71e4c";
     char hex[DIGEST_STRING_BYTES];
     struct digest digest;
     struct folder f;
-    (void)state;
     folder_open(&f);
     fill_example(&f, false);
     struct buffer archive = packed(&f);
@@ -166,7 +163,7 @@ static void the_archive_of_an_example_is_golden(void **state)
     folder_close(&f);
 }
 
-static void what_is_packed_unpacks(void **state)
+static void what_is_packed_unpacks(void **)
 {
     struct folder f;
     struct folder to;
@@ -174,7 +171,6 @@ static void what_is_packed_unpacks(void **state)
     char text[64] = "";
     struct stat st;
     struct errmsg msg = {""};
-    (void)state;
     folder_open(&f);
     folder_open(&to);
     fill_example(&f, false);
@@ -198,14 +194,13 @@ static void what_is_packed_unpacks(void **state)
     folder_close(&to);
 }
 
-static void what_is_unpacked_packs_to_the_same_bytes(void **state)
+static void what_is_unpacked_packs_to_the_same_bytes(void **)
 {
     struct folder f;
     struct folder to;
     struct folder inner;
     struct errmsg msg = {""};
     char path[PATH_BYTES];
-    (void)state;
     folder_open(&f);
     folder_open(&to);
     fill_example(&f, false);
@@ -221,14 +216,13 @@ static void what_is_unpacked_packs_to_the_same_bytes(void **state)
     folder_close(&to);
 }
 
-static void long_paths_travel(void **state)
+static void long_paths_travel(void **)
 {
     struct folder f;
     struct folder to;
     struct errmsg msg = {""};
     char name[PATH_BYTES / 2] = "";
     char out[PATH_BYTES];
-    (void)state;
     folder_open(&f);
     folder_open(&to);
     for (int i = 0; i < 4; i++) {
@@ -250,12 +244,11 @@ static void long_paths_travel(void **state)
     folder_close(&to);
 }
 
-static void an_empty_folder_travels(void **state)
+static void an_empty_folder_travels(void **)
 {
     struct folder f;
     struct folder to;
     struct errmsg msg = {""};
-    (void)state;
     folder_open(&f);
     folder_open(&to);
     struct buffer archive = packed(&f);
@@ -266,11 +259,10 @@ static void an_empty_folder_travels(void **state)
     folder_close(&to);
 }
 
-static void outward_links_are_not_packed(void **state)
+static void outward_links_are_not_packed(void **)
 {
     static const char *const targets[] = {"/etc/passwd", "..",      "../x",   "../../x",
                                           "a/../../x",   "./../..", "lib/..", ""};
-    (void)state;
     for (size_t i = 0; i < sizeof targets / sizeof targets[0] - 1; i++) {
         struct folder f;
         folder_open(&f);
@@ -282,7 +274,7 @@ static void outward_links_are_not_packed(void **state)
     }
 }
 
-static void links_inside_are_packed_in_every_spelling(void **state)
+static void links_inside_are_packed_in_every_spelling(void **)
 {
     /* The link, its target, and the target in the package. %s is the directory's name in /tmp. */
     static const char *const rows[][3] = {
@@ -303,7 +295,6 @@ static void links_inside_are_packed_in_every_spelling(void **state)
         {"models/v2/l", "/tmp/%s/models", ".."},
         {"models/l", "/tmp/%s/models/v2/m", "v2/m"},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct folder f, out;
         struct errmsg msg = {""};
@@ -330,10 +321,9 @@ static void links_inside_are_packed_in_every_spelling(void **state)
     }
 }
 
-static void a_link_that_leaves_through_another_link_is_refused(void **state)
+static void a_link_that_leaves_through_another_link_is_refused(void **)
 {
     struct folder f;
-    (void)state;
     folder_open(&f);
     link_put(&f, "here", ".");
     link_put(&f, "link", "here/../x");
@@ -343,7 +333,7 @@ static void a_link_that_leaves_through_another_link_is_refused(void **state)
     folder_close(&f);
 }
 
-static void a_nested_skepignore_applies_below_its_directory(void **state)
+static void a_nested_skepignore_applies_below_its_directory(void **)
 {
     static const char *const files[] = {
         "a.pem",        "top",         "x.log",      "keys/a.pem",
@@ -352,7 +342,6 @@ static void a_nested_skepignore_applies_below_its_directory(void **state)
     struct folder f;
     struct package_list list;
     struct buffer all = {};
-    (void)state;
     folder_open(&f);
     folder_put(&f, "keys");
     folder_put(&f, "keys/old");
@@ -380,11 +369,10 @@ static void a_nested_skepignore_applies_below_its_directory(void **state)
     folder_close(&f);
 }
 
-static void fifos_and_sockets_are_not_packed(void **state)
+static void fifos_and_sockets_are_not_packed(void **)
 {
     struct folder f;
     char path[PATH_BYTES];
-    (void)state;
     folder_open(&f);
     folder_put(&f, "lib");
     assert_int_equal(mkfifo(folder_path(&f, "lib/pipe", path), 0600), 0);
@@ -400,13 +388,12 @@ static void fifos_and_sockets_are_not_packed(void **state)
     folder_close(&f);
 }
 
-static void unprintable_names_are_not_packed(void **state)
+static void unprintable_names_are_not_packed(void **)
 {
     static const char *const names[] = {"a\nb",     "\xff",         "\x1b[31m",
                                         "\xc0\xaf", "\xed\xa0\x80", "\xc2\x85"};
     static const char *const quoted[] = {"a\\x0ab",    "\\xff",           "\\x1b[31m",
                                          "\\xc0\\xaf", "\\xed\\xa0\\x80", "\\xc2\\x85"};
-    (void)state;
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         struct folder f;
         char message[256];
@@ -419,16 +406,15 @@ static void unprintable_names_are_not_packed(void **state)
     }
 }
 
-static void a_missing_folder_is_not_found(void **state)
+static void a_missing_folder_is_not_found(void **)
 {
     const struct folder f = {"/nonexistent"};
-    (void)state;
     pack_refused(&f, STATUS_NOT_FOUND, "/nonexistent: No such file or directory");
 }
 
 /* Makes nested folders of 200-byte names until the path has at least `bytes`; the tree is removed
  * level by level. */
-static void paths_of_4096_bytes_are_refused(void **state)
+static void paths_of_4096_bytes_are_refused(void **)
 {
     enum { NAME_BYTES = 200, LEVELS = 21 };
     char name[NAME_BYTES + 1];
@@ -436,7 +422,6 @@ static void paths_of_4096_bytes_are_refused(void **state)
     struct package p;
     struct errmsg msg = {""};
     int fds[LEVELS + 1];
-    (void)state;
     folder_open(&f);
     memset(name, 'n', NAME_BYTES);
     name[NAME_BYTES] = '\0';
@@ -456,13 +441,12 @@ static void paths_of_4096_bytes_are_refused(void **state)
     folder_close(&f);
 }
 
-static void fifty_thousand_files_and_no_more(void **state)
+static void fifty_thousand_files_and_no_more(void **)
 {
     struct folder f;
     char path[PATH_BYTES];
     struct package p;
     struct errmsg msg = {""};
-    (void)state;
     folder_open(&f);
     for (int i = 0; i <= PACKAGE_FILES_MAX; i++) {
         char name[16];
@@ -480,11 +464,10 @@ static void fifty_thousand_files_and_no_more(void **state)
     folder_close(&f);
 }
 
-static void more_than_256_mib_are_refused_before_reading(void **state)
+static void more_than_256_mib_are_refused_before_reading(void **)
 {
     struct folder f;
     char path[PATH_BYTES];
-    (void)state;
     folder_open(&f);
     text_put(&f, "big", "");
     assert_int_equal(truncate(folder_path(&f, "big", path), (off_t)PACKAGE_BYTES_MAX + 1), 0);
@@ -494,10 +477,9 @@ static void more_than_256_mib_are_refused_before_reading(void **state)
     folder_close(&f);
 }
 
-static void out_of_memory_while_packing_leaks_nothing(void **state)
+static void out_of_memory_while_packing_leaks_nothing(void **)
 {
     struct folder f;
-    (void)state;
     folder_open(&f);
     fill_example(&f, false);
     unsigned delivered = 1;
@@ -517,11 +499,10 @@ static void out_of_memory_while_packing_leaks_nothing(void **state)
 
 /* ---- Hostile archives ---- */
 
-static void paths_that_leave_the_folder_are_refused(void **state)
+static void paths_that_leave_the_folder_are_refused(void **)
 {
     static const char *const paths[] = {"../evil", "/evil",  "a/../../evil", "..",
                                         ".",       "./evil", "a//b",         ""};
-    (void)state;
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
         struct buffer archive = {};
         char message[128];
@@ -534,10 +515,9 @@ static void paths_that_leave_the_folder_are_refused(void **state)
     }
 }
 
-static void links_that_leave_the_folder_are_refused(void **state)
+static void links_that_leave_the_folder_are_refused(void **)
 {
     static const char *const targets[] = {"/etc", "..", "../..", "a/../..", "./..", "../evil"};
-    (void)state;
     for (size_t i = 0; i < sizeof targets / sizeof targets[0]; i++) {
         struct buffer archive = {};
         tar_header(&archive, TAR_SYMLINK, "link", targets[i], 0);
@@ -547,10 +527,9 @@ static void links_that_leave_the_folder_are_refused(void **state)
     }
 }
 
-static void nothing_is_written_through_a_link(void **state)
+static void nothing_is_written_through_a_link(void **)
 {
     struct buffer archive = {};
-    (void)state;
     tar_header(&archive, TAR_FOLDER, "real/", NULL, 0);
     tar_header(&archive, TAR_SYMLINK, "link", "real", 0);
     tar_file(&archive, "link/file", "evil");
@@ -559,10 +538,9 @@ static void nothing_is_written_through_a_link(void **state)
                    "archive entry \"link/file\": is not in a directory of the archive");
 }
 
-static void a_file_over_a_link_is_refused(void **state)
+static void a_file_over_a_link_is_refused(void **)
 {
     struct buffer archive = {};
-    (void)state;
     tar_file(&archive, "target", "good");
     tar_header(&archive, TAR_SYMLINK, "link", "target", 0);
     tar_file(&archive, "link", "evil");
@@ -570,11 +548,10 @@ static void a_file_over_a_link_is_refused(void **state)
     unpack_refused(&archive, STATUS_EXISTS, "archive entry \"link\": appears twice");
 }
 
-static void hard_links_and_devices_are_refused(void **state)
+static void hard_links_and_devices_are_refused(void **)
 {
     static const char types[] = {TAR_CHARACTER, TAR_BLOCK, TAR_FIFO};
     struct buffer archive = {};
-    (void)state;
     tar_file(&archive, "a", "x");
     tar_header(&archive, TAR_HARDLINK, "b", "a", 0);
     tar_end(&archive);
@@ -588,10 +565,9 @@ static void hard_links_and_devices_are_refused(void **state)
     }
 }
 
-static void huge_sizes_are_refused_before_writing(void **state)
+static void huge_sizes_are_refused_before_writing(void **)
 {
     struct buffer archive = {};
-    (void)state;
     tar_header(&archive, TAR_FILE, "big", NULL, UINT64_C(8) << 30);
     tar_data(&archive, "little");
     tar_end(&archive);
@@ -599,20 +575,18 @@ static void huge_sizes_are_refused_before_writing(void **state)
                    "archive entry \"big\": makes the package larger than 256 MiB");
 }
 
-static void files_without_their_folder_are_refused(void **state)
+static void files_without_their_folder_are_refused(void **)
 {
     struct buffer archive = {};
-    (void)state;
     tar_file(&archive, "lib/a", "x");
     tar_end(&archive);
     unpack_refused(&archive, STATUS_INVALID,
                    "archive entry \"lib/a\": is not in a directory of the archive");
 }
 
-static void a_file_is_no_folder(void **state)
+static void a_file_is_no_folder(void **)
 {
     struct buffer archive = {};
-    (void)state;
     tar_file(&archive, "lib", "x");
     tar_file(&archive, "lib/a", "x");
     tar_end(&archive);
@@ -620,30 +594,27 @@ static void a_file_is_no_folder(void **state)
                    "archive entry \"lib/a\": is not in a directory of the archive");
 }
 
-static void an_entry_may_come_once(void **state)
+static void an_entry_may_come_once(void **)
 {
     struct buffer archive = {};
-    (void)state;
     tar_file(&archive, "a", "x");
     tar_file(&archive, "a", "y");
     tar_end(&archive);
     unpack_refused(&archive, STATUS_EXISTS, "archive entry \"a\": appears twice");
 }
 
-static void unprintable_names_are_quoted_in_the_refusal(void **state)
+static void unprintable_names_are_quoted_in_the_refusal(void **)
 {
     struct buffer archive = {};
-    (void)state;
     tar_file(&archive, "a\n\x1b[2J", "x");
     tar_end(&archive);
     unpack_refused(&archive, STATUS_INVALID,
                    "archive entry \"a\\x0a\\x1b[2J\": is not a path inside the directory");
 }
 
-static void cut_archives_are_corrupt(void **state)
+static void cut_archives_are_corrupt(void **)
 {
     struct folder f;
-    (void)state;
     folder_open(&f);
     fill_example(&f, false);
     struct buffer archive = packed(&f);
@@ -667,11 +638,10 @@ static void cut_archives_are_corrupt(void **state)
     folder_close(&f);
 }
 
-static void noise_is_corrupt(void **state)
+static void noise_is_corrupt(void **)
 {
     struct buffer archive = {};
     char noise[3000];
-    (void)state;
     memset(noise, 'N', sizeof noise - 1);
     noise[sizeof noise - 1] = '\0';
     tar_data(&archive, noise);
@@ -679,10 +649,9 @@ static void noise_is_corrupt(void **state)
                    "the archive cannot be read: Unrecognized archive format");
 }
 
-static void too_many_entries_are_refused(void **state)
+static void too_many_entries_are_refused(void **)
 {
     struct buffer archive = {};
-    (void)state;
     for (int i = 0; i <= PACKAGE_FILES_MAX; i++) {
         char name[16];
         (void)snprintf(name, sizeof name, "%d", i);
@@ -693,12 +662,11 @@ static void too_many_entries_are_refused(void **state)
                    "archive entry \"50000\": exceeds the limit on the number of files");
 }
 
-static void a_full_folder_is_not_replaced(void **state)
+static void a_full_folder_is_not_replaced(void **)
 {
     struct folder f;
     struct buffer archive = {};
     struct errmsg msg = {""};
-    (void)state;
     folder_open(&f);
     folder_put(&f, "out");
     text_put(&f, "out/mine", "x");
@@ -711,11 +679,10 @@ static void a_full_folder_is_not_replaced(void **state)
     folder_close(&f);
 }
 
-static void out_of_memory_while_unpacking_leaves_nothing(void **state)
+static void out_of_memory_while_unpacking_leaves_nothing(void **)
 {
     struct folder f;
     struct buffer archive = {};
-    (void)state;
     folder_open(&f);
     tar_header(&archive, TAR_FOLDER, "lib/", NULL, 0);
     tar_header(&archive, TAR_FOLDER, "lib/b/", NULL, 0);
@@ -745,13 +712,12 @@ static struct status failing_read(void *data, struct bytes *piece, struct errmsg
     return status_fail(msg, STATUS_UNAVAILABLE, "the peer went away");
 }
 
-static void a_failing_source_is_reported(void **state)
+static void a_failing_source_is_reported(void **)
 {
     struct folder f;
     char path[PATH_BYTES];
     struct buffer archive = {};
     struct errmsg msg = {""};
-    (void)state;
     folder_open(&f);
     tar_header(&archive, TAR_FILE, "a", NULL, 5000);
     assert_int_equal(
@@ -763,9 +729,8 @@ static void a_failing_source_is_reported(void **state)
     folder_close(&f);
 }
 
-static void link_rules(void **state)
+static void link_rules(void **)
 {
-    (void)state;
     assert_true(package_link_ok("a/b/l", "../../c"));
     assert_true(package_link_ok("a/b/l", "c/d"));
     assert_true(package_link_ok("a/l", ".."));

@@ -29,9 +29,8 @@ static enum status_code refused(enum unit unit, const char *text, size_t size)
     return s.code;
 }
 
-static void processors_are_thousandths(void **state)
+static void processors_are_thousandths(void **)
 {
-    (void)state;
     assert_int_equal(parsed(UNIT_CPU, "500m"), 500);
     assert_int_equal(parsed(UNIT_CPU, "2"), 2000);
     assert_int_equal(parsed(UNIT_CPU, "1.5"), 1500);
@@ -39,9 +38,8 @@ static void processors_are_thousandths(void **state)
     assert_int_equal(parsed(UNIT_CPU, "0.001"), 1);
 }
 
-static void bytes_count_by_1024_and_by_1000(void **state)
+static void bytes_count_by_1024_and_by_1000(void **)
 {
-    (void)state;
     assert_int_equal(parsed(UNIT_BYTES, "7B"), 7);
     assert_int_equal(parsed(UNIT_BYTES, "64Ki"), 64 << 10);
     assert_int_equal(parsed(UNIT_BYTES, "256Mi"), 256 << 20);
@@ -60,9 +58,8 @@ static void bytes_count_by_1024_and_by_1000(void **state)
     assert_int_equal(refused(UNIT_BYTES, "1,5Gi", 5), STATUS_INVALID);
 }
 
-static void durations_are_milliseconds(void **state)
+static void durations_are_milliseconds(void **)
 {
-    (void)state;
     assert_int_equal(parsed(UNIT_DURATION, "300ms"), 300);
     assert_int_equal(parsed(UNIT_DURATION, "5s"), 5000);
     assert_int_equal(parsed(UNIT_DURATION, "2m"), 120000);
@@ -85,18 +82,16 @@ static void durations_are_milliseconds(void **state)
     assert_string_equal(msg.text, "\"90\" has no unit; write 90s, 90m or 90h");
 }
 
-static void counts_have_no_suffix(void **state)
+static void counts_have_no_suffix(void **)
 {
-    (void)state;
     assert_int_equal(parsed(UNIT_COUNT, "0"), 0);
     assert_int_equal(parsed(UNIT_COUNT, "007"), 7);
     assert_true(parsed(UNIT_COUNT, "18446744073709551615") == UINT64_MAX);
     assert_int_equal(refused(UNIT_COUNT, "1k", 2), STATUS_INVALID);
 }
 
-static void factors_are_thousandths(void **state)
+static void factors_are_thousandths(void **)
 {
-    (void)state;
     assert_int_equal(parsed(UNIT_FACTOR, "2"), 2000);
     assert_int_equal(parsed(UNIT_FACTOR, "2.0"), 2000);
     assert_int_equal(parsed(UNIT_FACTOR, "1.25"), 1250);
@@ -109,9 +104,8 @@ static void factors_are_thousandths(void **state)
     assert_string_equal(text, "2");
 }
 
-static void rates_are_billionths_a_second(void **state)
+static void rates_are_billionths_a_second(void **)
 {
-    (void)state;
     assert_int_equal(parsed(UNIT_RATE, "10/s"), 10000000000);
     assert_int_equal(parsed(UNIT_RATE, "0.5/s"), 500000000);
     assert_int_equal(parsed(UNIT_RATE, "600/m"), 10000000000);
@@ -135,9 +129,8 @@ static void rates_are_billionths_a_second(void **state)
     }
 }
 
-static void blanks_and_groups_of_digits_are_taken(void **state)
+static void blanks_and_groups_of_digits_are_taken(void **)
 {
-    (void)state;
     assert_int_equal(parsed(UNIT_COUNT, " 1_000\r"), 1000);
     assert_int_equal(parsed(UNIT_BYTES, "512 Mi"), 512 << 20);
     assert_int_equal(parsed(UNIT_BYTES, "512\xc2\xa0Mi"), 512 << 20);
@@ -147,11 +140,10 @@ static void blanks_and_groups_of_digits_are_taken(void **state)
     }
 }
 
-static void signs_and_other_bases_are_refused(void **state)
+static void signs_and_other_bases_are_refused(void **)
 {
     static const char *const bad[] = {"",    "-1",   "+1", "1 1",      "_1", "0x1", " ",
                                       "1e3", "1__0", "1_", "\xc2\xbd", ".",  "_"};
-    (void)state;
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
         for (int unit = UNIT_COUNT; unit < UNITS_COUNT; unit++) {
             assert_int_equal(refused((enum unit)unit, bad[i], strlen(bad[i])), STATUS_INVALID);
@@ -163,9 +155,8 @@ static void signs_and_other_bases_are_refused(void **state)
     assert_int_equal(refused(UNIT_CPU, "1.0001", 6), STATUS_INVALID);
 }
 
-static void overflow_is_a_limit(void **state)
+static void overflow_is_a_limit(void **)
 {
-    (void)state;
     assert_int_equal(refused(UNIT_COUNT, "18446744073709551616", 20), STATUS_LIMIT);
     assert_int_equal(refused(UNIT_BYTES, "16777216Ti", 10), STATUS_LIMIT);
     assert_true(parsed(UNIT_BYTES, "16777215Ti") == UINT64_C(16777215) << 40);
@@ -174,11 +165,10 @@ static void overflow_is_a_limit(void **state)
                      STATUS_INVALID);
 }
 
-static void what_is_formatted_reads_back(void **state)
+static void what_is_formatted_reads_back(void **)
 {
     static const uint64_t values[] = {0,       1,       10,      999,     1000, 1500,      60000,
                                       3600000, 5400000, 1 << 10, 3 << 20, 1025, UINT64_MAX};
-    (void)state;
     for (size_t i = 0; i < sizeof values / sizeof values[0]; i++) {
         for (int unit = UNIT_COUNT; unit < UNITS_COUNT; unit++) {
             char text[UNIT_STRING_BYTES];
@@ -188,11 +178,10 @@ static void what_is_formatted_reads_back(void **state)
     }
 }
 
-static void quotes_escape_and_cut(void **state)
+static void quotes_escape_and_cut(void **)
 {
     char out[QUOTE_STRING_BYTES];
     char longer[200];
-    (void)state;
     text_quote("a\n\"\\\x7f\xff", 6, out);
     assert_string_equal(out, "a\\x0a\\x22\\x5c\\x7f\\xff");
     text_quote("gr\u00f6\u00dfe \u4e16\u00a0\u200b\u2026\xc3", 20, out);

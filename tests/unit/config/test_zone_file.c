@@ -24,12 +24,11 @@ static struct zone zone_named(const char *name)
     return z;
 }
 
-static void nine_comes_once_a_day_in_irregular_zones(void **state)
+static void nine_comes_once_a_day_in_irregular_zones(void **)
 {
     static const char *const names[] = {"Africa/Casablanca", "Asia/Gaza", "Europe/Dublin",
                                         "America/Nuuk"};
     struct cron nine;
-    (void)state;
     assert_int_equal(cron_parse("0 9 * * *", &nine, NULL).code, STATUS_OK);
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         const struct zone z = zone_named(names[i]);
@@ -48,18 +47,16 @@ static void nine_comes_once_a_day_in_irregular_zones(void **state)
 }
 
 /* Such a function keeps its revision. */
-static void a_regular_zone_has_no_exceptions(void **state)
+static void a_regular_zone_has_no_exceptions(void **)
 {
-    (void)state;
     assert_int_equal(zone_named("Europe/Berlin").exceptions_count, 0);
     assert_int_equal(zone_named("Asia/Tokyo").exceptions_count, 0);
 }
 
-static void a_truncated_file_is_refused(void **state)
+static void a_truncated_file_is_refused(void **)
 {
     static uint8_t file[64 << 10];
     struct zone_texts texts;
-    (void)state;
     FILE *f = fopen("/usr/share/zoneinfo/Africa/Casablanca", "re");
     assert_non_null(f);
     size_t size = fread(file, 1, sizeof file, f);
@@ -70,13 +67,12 @@ static void a_truncated_file_is_refused(void **state)
     }
 }
 
-static void exceptions_are_ordered_and_bounded(void **state)
+static void exceptions_are_ordered_and_bounded(void **)
 {
     static const char *const bad[] = {"1/2",    "2/2/0",      "1/3/0,2/4/0",
                                       "1/2/0,", "1/2/100000", "1/99999999999999999999/0"};
     char text[ZONE_EXCEPTIONS_BYTES_MAX + 64] = "", again[ZONE_EXCEPTIONS_BYTES_MAX + 1];
     struct zone z;
-    (void)state;
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
         assert_int_equal(zone_parse_exceptions(bad[i], &z, NULL).code, STATUS_INVALID);
     }

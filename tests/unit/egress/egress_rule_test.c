@@ -33,9 +33,8 @@ static void is_refused(const char *text, const char *says)
     }
 }
 
-static void rules_have_one_canonical_text(void **state)
+static void rules_have_one_canonical_text(void **)
 {
-    (void)state;
     becomes("10.0.0.0/8:443", "10.0.0.0/8:443/tcp");
     becomes("192.0.2.7:5432/tcp", "192.0.2.7/32:5432/tcp");
     becomes("192.0.2.7/32:5432-5432", "192.0.2.7/32:5432/tcp");
@@ -47,9 +46,8 @@ static void rules_have_one_canonical_text(void **state)
             "[2001:db8:1111:2222:3333:4444:5555:6666]/128:10000-20000/tcp");
 }
 
-static void what_is_no_rule_is_refused_with_its_reason(void **state)
+static void what_is_no_rule_is_refused_with_its_reason(void **)
 {
-    (void)state;
     is_refused("", "not an IPv4 address");
     is_refused("10.0.0.0/8", "lacks its port");
     is_refused("10.0.0.0/33:1", "0 to 32");
@@ -75,9 +73,8 @@ static void what_is_no_rule_is_refused_with_its_reason(void **state)
                "at most");
 }
 
-static void what_is_always_refused_can_be_no_rule(void **state)
+static void what_is_always_refused_can_be_no_rule(void **)
 {
-    (void)state;
     is_refused("169.254.169.254:80", "metadata");
     is_refused("169.254.0.0/17:80", "always refused");
     is_refused("127.0.0.1:80", "loopback");
@@ -91,9 +88,8 @@ static void what_is_always_refused_can_be_no_rule(void **state)
     becomes("169.0.0.0/8:80", "169.0.0.0/8:80/tcp"); /* it is wider: the rest of it counts */
 }
 
-static void places_of_a_range_do_not_meet(void **state)
+static void places_of_a_range_do_not_meet(void **)
 {
-    (void)state;
     struct config_network n;
     struct egress_place p;
     char text[IP_RANGE_BYTES];
@@ -122,9 +118,8 @@ static const char *cell_text(const struct config_network *n, const char *rule, s
     return (const char *)out->data;
 }
 
-static void refusals_come_before_what_a_rule_opens(void **state)
+static void refusals_come_before_what_a_rule_opens(void **)
 {
-    (void)state;
     struct config_network n;
     struct buffer out = {};
     network_defaults(&n);
@@ -138,9 +133,8 @@ static void refusals_come_before_what_a_rule_opens(void **state)
     buffer_close(&out);
 }
 
-static void limits_and_the_resolver_are_the_configuration_s(void **state)
+static void limits_and_the_resolver_are_the_configuration_s(void **)
 {
-    (void)state;
     struct config_network n;
     struct buffer out = {};
     network_defaults(&n);
@@ -195,9 +189,8 @@ static const char old_cell[] =
     "add element inet skep_n1_0a from_cells { \"skep64408002\" : goto c_skep64408002 }\n"
     "add element inet skep_n1_0a cells6 { fd53:6b65:70ea::3 }\n";
 
-static void the_first_release_s_cells_are_read(void **state)
+static void the_first_release_s_cells_are_read(void **)
 {
-    (void)state;
     static const char *const rules[] = {"10.0.0.0/8:443/tcp", "0.0.0.0/0:1-99/udp",
                                         "[2001:db8::]/32:80/tcp", "[::]/0:7/tcp"};
     struct egress_cell cell;
@@ -217,9 +210,8 @@ static void the_first_release_s_cells_are_read(void **state)
     }
 }
 
-static void a_text_without_an_address_is_no_cell_s(void **state)
+static void a_text_without_an_address_is_no_cell_s(void **)
 {
-    (void)state;
     struct egress_cell cell;
     struct errmsg msg = {};
     const char text[] = "add rule inet t c_skep64408002 ip daddr 10.0.0.0/8 tcp dport 443 goto n_x";
@@ -242,9 +234,8 @@ static bool allows(const struct egress_table *t, const char *rule, bool redirect
     return egress_allows(t, &cell, &target);
 }
 
-static void connections_are_judged_as_by_the_rules(void **state)
+static void connections_are_judged_as_by_the_rules(void **)
 {
-    (void)state;
     struct config_network n;
     struct ip_range scheduler;
     struct ip_range former;
@@ -274,9 +265,8 @@ static void connections_are_judged_as_by_the_rules(void **state)
     assert_false(allows(&t, "10.0.0.4:53/udp", false));
 }
 
-static void a_new_rule_opens_more_than_the_port_of_names(void **state)
+static void a_new_rule_opens_more_than_the_port_of_names(void **)
 {
-    (void)state;
     struct egress_rule rule;
     assert_int_equal(egress_rule_parse("10.0.0.2:53/udp", &rule, NULL).code, STATUS_OK);
     assert_int_equal(egress_rule_check_use(&rule, NULL).code, STATUS_INVALID);
@@ -284,9 +274,8 @@ static void a_new_rule_opens_more_than_the_port_of_names(void **state)
     assert_int_equal(egress_rule_check_use(&rule, NULL).code, STATUS_OK);
 }
 
-static void agents_of_one_name_have_tables_of_their_own(void **state)
+static void agents_of_one_name_have_tables_of_their_own(void **)
 {
-    (void)state;
     char a[EGRESS_TABLE_BYTES];
     char b[EGRESS_TABLE_BYTES];
     egress_table_name("n1", "/a", a);

@@ -43,9 +43,8 @@ static struct status parse(const char *text, bool is_yaml, struct cdi_spec *out,
     return cdi_parse("f", bytes_of(text, strlen(text)), is_yaml, out, msg);
 }
 
-static void json_is_read(void **state)
+static void json_is_read(void **)
 {
-    (void)state;
     struct cdi_spec s;
     struct errmsg msg;
     assert_int_equal(parse(json, false, &s, &msg).code, STATUS_OK);
@@ -61,9 +60,8 @@ static void json_is_read(void **state)
     cdi_spec_close(&s);
 }
 
-static void what_later_versions_add_is_passed_over(void **state)
+static void what_later_versions_add_is_passed_over(void **)
 {
-    (void)state;
     struct cdi_spec s;
     struct errmsg msg;
     static const char later[] =
@@ -75,9 +73,8 @@ static void what_later_versions_add_is_passed_over(void **state)
     cdi_spec_close(&s);
 }
 
-static void yaml_is_read(void **state)
+static void yaml_is_read(void **)
 {
-    (void)state;
     struct cdi_spec s;
     struct errmsg msg;
     assert_int_equal(parse(yaml, true, &s, &msg).code, STATUS_OK);
@@ -92,9 +89,8 @@ static void yaml_is_read(void **state)
 #define FILE_WITH(edits)                                                                           \
     "{\"cdiVersion\": \"0.6.0\", \"kind\": \"a/b\", \"devices\": [], \"containerEdits\": " edits "}"
 
-static void mistakes_are_named(void **state)
+static void mistakes_are_named(void **)
 {
-    (void)state;
     static const struct {
         const char *text, *says;
         enum status_code code;
@@ -134,16 +130,14 @@ static void mistakes_are_named(void **state)
 
 static char folder[64];
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     (void)snprintf(folder, sizeof folder, "/tmp/skep-cdi-XXXXXX");
     return mkdtemp(folder) == NULL;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     return !status_is_ok(package_remove(folder, NULL));
 }
 
@@ -166,9 +160,8 @@ static struct status inject(const struct gpu_wanted *wanted, size_t count, struc
     return gpu_inject(&sources, wanted, count, out, broken, msg);
 }
 
-static void devices_are_found_by_uuid_or_index(void **state)
+static void devices_are_found_by_uuid_or_index(void **)
 {
-    (void)state;
     struct gpu_edits e;
     struct errmsg broken, msg;
     const struct gpu_wanted wanted[] = {{.uuid = "GPU-1", .index = "1"},
@@ -186,9 +179,8 @@ static void devices_are_found_by_uuid_or_index(void **state)
     gpu_edits_close(&e);
 }
 
-static void a_device_that_no_file_has_is_an_error(void **state)
+static void a_device_that_no_file_has_is_an_error(void **)
 {
-    (void)state;
     struct gpu_edits e;
     struct errmsg broken, msg;
     const struct gpu_wanted wanted = {.uuid = "GPU-9", .index = "9", .has_minor = true};
@@ -197,9 +189,8 @@ static void a_device_that_no_file_has_is_an_error(void **state)
     assert_non_null(strstr(msg.text, "a.yaml is stale: it does not list GPU-9; fix: run "));
 }
 
-static void a_node_that_is_no_character_device_is_refused(void **state)
+static void a_node_that_is_no_character_device_is_refused(void **)
 {
-    (void)state;
     struct gpu_edits e;
     struct errmsg broken, msg;
     const struct gpu_wanted wanted = {.uuid = "GPU-9", .index = "9", .has_minor = true, .minor = 3};
@@ -210,9 +201,8 @@ static void a_node_that_is_no_character_device_is_refused(void **state)
     assert_non_null(strstr(msg.text, "not a character device"));
 }
 
-static void without_files_a_gpu_has_the_usual_nodes(void **state)
+static void without_files_a_gpu_has_the_usual_nodes(void **)
 {
-    (void)state;
     static const char *const names[] = {"nvidiactl", "nvidia-uvm", "nvidia3"};
     struct gpu_edits e;
     struct errmsg broken, msg;
@@ -249,9 +239,8 @@ static struct buffer own_library(void)
     return b;
 }
 
-static void a_library_has_the_name_that_programs_ask_for(void **state)
+static void a_library_has_the_name_that_programs_ask_for(void **)
 {
-    (void)state;
     struct buffer b = own_library();
     char name[SONAME_BYTES];
     assert_true(soname_of(bytes_of(b.data, b.size), name));
@@ -263,9 +252,8 @@ static void a_library_has_the_name_that_programs_ask_for(void **state)
     buffer_close(&b);
 }
 
-static void libraries_and_programs_lie_in_folders_of_their_own(void **state)
+static void libraries_and_programs_lie_in_folders_of_their_own(void **)
 {
-    (void)state;
     struct buffer b = own_library();
     struct gpu_edits e;
     struct errmsg broken, msg;

@@ -16,9 +16,8 @@ static struct gpu_inventory inventory;
 
 static const uint64_t MIB = 1 << 20;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     clean = (struct clean){.count = 0};
     for (size_t i = 0; i < 2; i++) {
         reports[i] = (struct gpu_report){.uuid = i == 0 ? "GPU-0" : "GPU-1",
@@ -36,17 +35,15 @@ static void hold(const char *uuid, uint64_t due)
     clean_use(&clean, &uuid, uuid != NULL, due);
 }
 
-static void a_free_device_without_processes_is_clean(void **state)
+static void a_free_device_without_processes_is_clean(void **)
 {
-    (void)state;
     assert_false(clean_read(&clean, &inventory, 0));
     assert_string_equal(reports[0].dirty, "");
     assert_false(clean_waits(&clean));
 }
 
-static void foreign_processes_make_a_free_device_dirty(void **state)
+static void foreign_processes_make_a_free_device_dirty(void **)
 {
-    (void)state;
     reports[1].processes = 2;
     assert_true(clean_read(&clean, &inventory, 0));
     assert_string_equal(reports[0].dirty, "");
@@ -57,9 +54,8 @@ static void foreign_processes_make_a_free_device_dirty(void **state)
     assert_string_equal(reports[1].dirty, "");
 }
 
-static void the_agents_own_check_is_no_dirt_but_must_be_gone(void **state)
+static void the_agents_own_check_is_no_dirt_but_must_be_gone(void **)
 {
-    (void)state;
     (void)clean_read(&clean, &inventory, 0);
     clean_lend(&clean, "GPU-0");
     reports[0].processes = 1;
@@ -73,9 +69,8 @@ static void the_agents_own_check_is_no_dirt_but_must_be_gone(void **state)
     assert_string_equal(reports[0].dirty, "");
 }
 
-static void a_desktop_does_not_make_its_device_dirty(void **state)
+static void a_desktop_does_not_make_its_device_dirty(void **)
 {
-    (void)state;
     (void)clean_read(&clean, &inventory, 0);
     reports[0].processes = reports[0].graphics = 2;
     reports[0].memory_used_bytes += 900 * MIB;
@@ -88,9 +83,8 @@ static void a_desktop_does_not_make_its_device_dirty(void **state)
     assert_string_equal(reports[0].dirty, "1400 MiB in use, 500 when it was idle");
 }
 
-static void an_instance_may_use_what_it_holds(void **state)
+static void an_instance_may_use_what_it_holds(void **)
 {
-    (void)state;
     (void)clean_read(&clean, &inventory, 0);
     hold("GPU-0", 1);
     reports[0].processes = 1;
@@ -99,9 +93,8 @@ static void an_instance_may_use_what_it_holds(void **state)
     assert_string_equal(reports[0].dirty, "");
 }
 
-static void a_device_waits_for_a_reading_of_after_its_instance(void **state)
+static void a_device_waits_for_a_reading_of_after_its_instance(void **)
 {
-    (void)state;
     (void)clean_read(&clean, &inventory, 0);
     hold("GPU-0", 1);
     hold(NULL, 5);
@@ -115,9 +108,8 @@ static void a_device_waits_for_a_reading_of_after_its_instance(void **state)
     assert_false(clean_waits(&clean));
 }
 
-static void memory_must_be_back_to_what_it_was(void **state)
+static void memory_must_be_back_to_what_it_was(void **)
 {
-    (void)state;
     (void)clean_read(&clean, &inventory, 0);
     hold("GPU-0", 1);
     hold(NULL, 2);
@@ -129,9 +121,8 @@ static void memory_must_be_back_to_what_it_was(void **state)
     assert_string_equal(reports[0].dirty, "");
 }
 
-static void the_baseline_falls_and_never_rises(void **state)
+static void the_baseline_falls_and_never_rises(void **)
 {
-    (void)state;
     (void)clean_read(&clean, &inventory, 0);
     for (unsigned k = 0; k < 10; k++) { /* each step is within the tolerance */
         reports[0].memory_used_bytes += 30 * MIB;
@@ -145,9 +136,8 @@ static void the_baseline_falls_and_never_rises(void **state)
     assert_string_equal(reports[0].dirty, "500 MiB in use, 100 when it was idle");
 }
 
-static void a_device_of_an_adopted_instance_gets_its_baseline_when_nobody_holds_it(void **state)
+static void a_device_of_an_adopted_instance_gets_its_baseline_when_nobody_holds_it(void **)
 {
-    (void)state;
     hold("GPU-0", 1);
     reports[0].memory_used_bytes = 9000 * MIB;
     reports[0].processes = 1;
@@ -161,9 +151,8 @@ static void a_device_of_an_adopted_instance_gets_its_baseline_when_nobody_holds_
     assert_string_equal(reports[0].dirty, "");
 }
 
-static void a_driver_that_tells_nothing_leaves_a_device_dirty(void **state)
+static void a_driver_that_tells_nothing_leaves_a_device_dirty(void **)
 {
-    (void)state;
     reports[0].known = 0;
     (void)clean_read(&clean, &inventory, 0);
     assert_string_equal(reports[0].dirty,
@@ -173,18 +162,16 @@ static void a_driver_that_tells_nothing_leaves_a_device_dirty(void **state)
     assert_string_equal(reports[0].dirty, "");
 }
 
-static void old_readings_judge_nothing(void **state)
+static void old_readings_judge_nothing(void **)
 {
-    (void)state;
     inventory.state = GPU_STATE_SILENT;
     reports[0].processes = 1;
     assert_false(clean_read(&clean, &inventory, 0));
     assert_string_equal(reports[0].dirty, "");
 }
 
-static void devices_that_came_and_went_do_not_fill_the_table(void **state)
+static void devices_that_came_and_went_do_not_fill_the_table(void **)
 {
-    (void)state;
     static char uuid[32];
     inventory.gpus_count = 1;
     reports[0].uuid = uuid;

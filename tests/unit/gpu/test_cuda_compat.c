@@ -38,9 +38,8 @@ static uint32_t branch_of(const struct row *r)
     return cuda_compat_driver(&node, &start);
 }
 
-static void the_card_the_image_the_manifest_and_snapshots_decide(void **state)
+static void the_card_the_image_the_manifest_and_snapshots_decide(void **)
 {
-    (void)state;
     static const struct row rows[] = {
         {"NVIDIA A100-SXM4-80GB", "545.23.08", "12.3", "A=1", "", "", 545},
         {"NVIDIA GeForce RTX 4090", "545.23.08", "12.3", "A=1", "", "", 0},

@@ -82,9 +82,8 @@ static struct fake *begin(struct fake *f, const char *says)
 /* ---- What is told ---- */
 
 /* Memory too, by the newer of the two functions. */
-static void all_that_the_driver_tells_is_reported(void **state)
+static void all_that_the_driver_tells_is_reported(void **)
 {
-    (void)state;
     struct fake f;
     fake_wait(begin(&f, H100 "code.nvmlDeviceGetMemoryInfo=3\n"), is_ok);
     const struct gpu_inventory *i = fake_now(&f);
@@ -113,9 +112,8 @@ static void all_that_the_driver_tells_is_reported(void **state)
     fake_close(&f);
 }
 
-static void what_a_device_does_not_support_is_unknown(void **state)
+static void what_a_device_does_not_support_is_unknown(void **)
 {
-    (void)state;
     struct fake f;
     fake_wait(begin(&f, "count=1\n0.uuid=GPU-1\ncode.nvmlEventSetCreate=3\n"), is_ok);
     const struct gpu_report *g = &fake_now(&f)->gpus[0];
@@ -126,9 +124,8 @@ static void what_a_device_does_not_support_is_unknown(void **state)
     fake_close(&f);
 }
 
-static void an_early_library_tells_what_it_can(void **state)
+static void an_early_library_tells_what_it_can(void **)
 {
-    (void)state;
     struct fake f;
     fake_open(&f);
     fake_say(&f, H100 "0.xid=79\n0.xid_number=1\n");
@@ -143,9 +140,8 @@ static void an_early_library_tells_what_it_can(void **state)
     fake_close(&f);
 }
 
-static void readings_are_repeated(void **state)
+static void readings_are_repeated(void **)
 {
-    (void)state;
     struct fake f;
     fake_wait(begin(&f, H100 "0.code.nvmlDeviceGetName=15\n"), first_failed);
     fake_say(&f, H100);
@@ -155,9 +151,8 @@ static void readings_are_repeated(void **state)
 
 /* ---- What is not there ---- */
 
-static void without_a_library_there_are_none(void **state)
+static void without_a_library_there_are_none(void **)
 {
-    (void)state;
     struct fake f;
     fake_open(&f);
     fake_start(&f, "/nonexistent/libnvidia-ml.so.1");
@@ -168,9 +163,8 @@ static void without_a_library_there_are_none(void **state)
     fake_close(&f);
 }
 
-static void another_library_is_refused(void **state)
+static void another_library_is_refused(void **)
 {
-    (void)state;
     struct fake f;
     fake_open(&f);
     fake_start(&f, NO_NVML);
@@ -179,9 +173,8 @@ static void another_library_is_refused(void **state)
     fake_close(&f);
 }
 
-static void without_a_driver_there_are_none_until_it_is_loaded(void **state)
+static void without_a_driver_there_are_none_until_it_is_loaded(void **)
 {
-    (void)state;
     struct fake f;
     fake_wait(begin(&f, H100 "code.nvmlInit_v2=9\n"), is_none);
     assert_string_equal(fake_now(&f)->why, "start NVML: the driver is not loaded");
@@ -190,27 +183,24 @@ static void without_a_driver_there_are_none_until_it_is_loaded(void **state)
     fake_close(&f);
 }
 
-static void a_driver_of_another_version_is_a_failure(void **state)
+static void a_driver_of_another_version_is_a_failure(void **)
 {
-    (void)state;
     struct fake f;
     fake_wait(begin(&f, H100 "code.nvmlInit_v2=18\n"), is_failing);
     contains(fake_now(&f)->why, "different versions");
     fake_close(&f);
 }
 
-static void errors_without_a_name_have_their_number(void **state)
+static void errors_without_a_name_have_their_number(void **)
 {
-    (void)state;
     struct fake f;
     fake_wait(begin(&f, H100 "code.nvmlDeviceGetCount_v2=999\n"), is_failing);
     assert_string_equal(fake_now(&f)->why, "count the GPUs: error 999");
     fake_close(&f);
 }
 
-static void a_driver_that_fails_later_fails_all(void **state)
+static void a_driver_that_fails_later_fails_all(void **)
 {
-    (void)state;
     struct fake f;
     fake_wait(begin(&f, H100), is_ok);
     fake_say(&f, H100 "code.nvmlDeviceGetCount_v2=1\n");
@@ -221,18 +211,16 @@ static void a_driver_that_fails_later_fails_all(void **state)
     fake_close(&f);
 }
 
-static void a_driver_without_devices_is_none(void **state)
+static void a_driver_without_devices_is_none(void **)
 {
-    (void)state;
     struct fake f;
     fake_wait(begin(&f, "count=0\ndriver=1\n"), is_none);
     assert_string_equal(fake_now(&f)->why, "the driver reports no GPU");
     fake_close(&f);
 }
 
-static void devices_come_and_go(void **state)
+static void devices_come_and_go(void **)
 {
-    (void)state;
     struct fake f;
     fake_wait(begin(&f, H100), is_ok);
     fake_say(&f, SECOND "count=2\n" H100);
@@ -245,9 +233,8 @@ static void devices_come_and_go(void **state)
 
 /* ---- Nonsense ---- */
 
-static void texts_without_an_end_are_cut_and_cleaned(void **state)
+static void texts_without_an_end_are_cut_and_cleaned(void **)
 {
-    (void)state;
     struct fake f;
     fake_wait(begin(&f, H100 "raw.nvmlDeviceGetUUID=1\nraw.nvmlDeviceGetName=1\n"
                              "raw.nvmlDeviceGetPciInfo_v3=1\nraw.nvmlSystemGetDriverVersion=1\n"),
@@ -262,18 +249,16 @@ static void texts_without_an_end_are_cut_and_cleaned(void **state)
     fake_close(&f);
 }
 
-static void control_bytes_become_question_marks(void **state)
+static void control_bytes_become_question_marks(void **)
 {
-    (void)state;
     struct fake f;
     fake_wait(begin(&f, "count=1\n0.uuid= GPU-\033[2J\xC3\xA4  \n"), is_ok);
     assert_string_equal(fake_now(&f)->gpus[0].uuid, "GPU-?[2J??");
     fake_close(&f);
 }
 
-static void impossible_numbers_are_unknown(void **state)
+static void impossible_numbers_are_unknown(void **)
 {
-    (void)state;
     struct fake f;
     fake_wait(begin(&f,
                     "count=1\n0.uuid=GPU-1\n0.total=5\n0.used=6\n0.busy=101\n0.temp=4000000000\n"
@@ -285,9 +270,8 @@ static void impossible_numbers_are_unknown(void **state)
     fake_close(&f);
 }
 
-static void more_devices_than_fit_are_cut(void **state)
+static void more_devices_than_fit_are_cut(void **)
 {
-    (void)state;
     struct fake f;
     char says[8192] = "count=1000000\n";
     size_t used = strlen(says);
@@ -300,9 +284,8 @@ static void more_devices_than_fit_are_cut(void **state)
     fake_close(&f);
 }
 
-static void a_device_without_a_name_is_shown_and_failed(void **state)
+static void a_device_without_a_name_is_shown_and_failed(void **)
 {
-    (void)state;
     struct fake f;
     fake_wait(begin(&f, H100 "0.code.nvmlDeviceGetHandleByIndex_v2=4\n"), is_ok);
     const struct gpu_report *g = &fake_now(&f)->gpus[0];
@@ -314,9 +297,8 @@ static void a_device_without_a_name_is_shown_and_failed(void **state)
 
 /* ---- Health ---- */
 
-static void an_xid_of_the_hardware_fails_the_device(void **state)
+static void an_xid_of_the_hardware_fails_the_device(void **)
 {
-    (void)state;
     struct fake f;
     fake_wait(begin(&f, SECOND "count=2\n" H100), two_devices);
     fake_say(&f, SECOND "count=2\n" H100 "1.xid=79\n1.xid_number=1\n");
@@ -337,9 +319,8 @@ static bool first_has_an_xid(const struct gpu_inventory *i)
     return i->gpus_count > 0 && i->gpus[0].xid_count > 0;
 }
 
-static void an_xid_of_a_program_leaves_it_well(void **state)
+static void an_xid_of_a_program_leaves_it_well(void **)
 {
-    (void)state;
     struct fake f;
     fake_wait(begin(&f, H100 "0.xid=31\n0.xid_number=1\n"), first_has_an_xid);
     assert_int_equal(fake_now(&f)->gpus[0].xid, 31);
@@ -347,9 +328,8 @@ static void an_xid_of_a_program_leaves_it_well(void **state)
     fake_close(&f);
 }
 
-static void xids_outlive_a_session(void **state)
+static void xids_outlive_a_session(void **)
 {
-    (void)state;
     struct fake f;
     fake_wait(begin(&f, H100 "0.xid=79\n0.xid_number=1\n"), first_failed);
     fake_say(&f, H100 "code.nvmlDeviceGetCount_v2=1\n");
@@ -366,9 +346,8 @@ static bool first_is_well(const struct gpu_inventory *i)
     return i->gpus_count > 0 && i->gpus[0].health == GPU_HEALTH_OK;
 }
 
-static void a_reset_device_is_well_again(void **state)
+static void a_reset_device_is_well_again(void **)
 {
-    (void)state;
     struct fake f;
     fake_wait(begin(&f, H100 "0.recovery=1\n0.xid=119\n0.xid_number=1\n"), first_failed);
     contains(fake_now(&f)->gpus[0].why, "reset");
@@ -388,9 +367,8 @@ static bool third_failed(const struct gpu_inventory *i)
     return i->gpus_count == 3 && i->gpus[2].health == GPU_HEALTH_FAILED;
 }
 
-static void an_xid_of_a_mig_instance_spares_its_siblings(void **state)
+static void an_xid_of_a_mig_instance_spares_its_siblings(void **)
 {
-    (void)state;
     struct fake f;
     unsigned minor = 0;
     fake_wait(begin(&f, PARTITIONED "0.xid=48\n0.xid_instance=9\n0.xid_number=1\n"), third_failed);
@@ -405,9 +383,8 @@ static void an_xid_of_a_mig_instance_spares_its_siblings(void **state)
     fake_close(&f);
 }
 
-static void xids_mean_what_the_catalogue_says(void **state)
+static void xids_mean_what_the_catalogue_says(void **)
 {
-    (void)state;
     static const uint32_t well[] = {8, 13, 31, 43, 45, 63, 68, 69, 92, 94, 100, 109, 137};
     static const uint32_t failed[] = {46, 48, 62, 64, 74, 79, 95, 110, 119, 120, 140, 143, 999};
     for (size_t i = 0; i < sizeof well / sizeof well[0]; i++) {
@@ -419,9 +396,8 @@ static void xids_mean_what_the_catalogue_says(void **state)
     assert_int_equal(xid_health(54), GPU_HEALTH_DEGRADED);
 }
 
-static void a_lost_gpu_is_failed_and_the_others_are_not(void **state)
+static void a_lost_gpu_is_failed_and_the_others_are_not(void **)
 {
-    (void)state;
     struct fake f;
     fake_wait(begin(&f, SECOND "count=2\n" H100 "0.code.nvmlDeviceGetMemoryInfo_v2=15\n"
                                "0.code.nvmlDeviceGetMemoryInfo=15\n"),
@@ -435,9 +411,8 @@ static void a_lost_gpu_is_failed_and_the_others_are_not(void **state)
     fake_close(&f);
 }
 
-static void the_memory_s_errors_are_its_health(void **state)
+static void the_memory_s_errors_are_its_health(void **)
 {
-    (void)state;
     static const struct {
         const char *says;
         uint32_t health;
@@ -469,9 +444,8 @@ static void the_memory_s_errors_are_its_health(void **state)
     "0:0.uuid=MIG-a\n0:0.name=NVIDIA A100 MIG 1g.5gb\n0:0.total=5000\n0:0.used=10\n0:0.procs=1\n"  \
     "0:2.uuid=MIG-b\n0:2.name=NVIDIA A100\n0:2.slices=2\n0:2.mib=9856\n"
 
-static void mig_instances_are_devices_of_their_own(void **state)
+static void mig_instances_are_devices_of_their_own(void **)
 {
-    (void)state;
     struct fake f;
     fake_wait(begin(&f, MIG_GPU), is_ok);
     const struct gpu_inventory *i = fake_now(&f);
@@ -492,9 +466,8 @@ static void mig_instances_are_devices_of_their_own(void **state)
     fake_close(&f);
 }
 
-static void a_mig_instance_is_as_unwell_as_its_gpu(void **state)
+static void a_mig_instance_is_as_unwell_as_its_gpu(void **)
 {
-    (void)state;
     struct fake f;
     fake_wait(begin(&f, MIG_GPU "0.rows=1\n0.rows_failed=1\n"), is_ok);
     const struct gpu_report *g = fake_now(&f)->gpus;
@@ -505,9 +478,8 @@ static void a_mig_instance_is_as_unwell_as_its_gpu(void **state)
 
 /* ---- A driver that hangs ---- */
 
-static void a_driver_that_hangs_is_silent_and_its_devices_stay(void **state)
+static void a_driver_that_hangs_is_silent_and_its_devices_stay(void **)
 {
-    (void)state;
     struct fake f;
     fake_wait(begin(&f, H100), is_ok);
     fake_say(&f, H100 "hang.nvmlDeviceGetPowerUsage=1\n");
@@ -520,9 +492,8 @@ static void a_driver_that_hangs_is_silent_and_its_devices_stay(void **state)
     fake_close(&f);
 }
 
-static void a_driver_that_hangs_from_the_start_is_silent(void **state)
+static void a_driver_that_hangs_from_the_start_is_silent(void **)
 {
-    (void)state;
     struct fake f;
     fake_wait(begin(&f, H100 "hang.nvmlInit_v2=1\n"), is_silent);
     fake_say(&f, H100);
@@ -530,9 +501,8 @@ static void a_driver_that_hangs_from_the_start_is_silent(void **state)
     fake_close(&f);
 }
 
-static void closing_does_not_wait_for_a_driver_that_hangs(void **state)
+static void closing_does_not_wait_for_a_driver_that_hangs(void **)
 {
-    (void)state;
     struct fake f;
     fake_wait(begin(&f, H100 "hang.nvmlDeviceGetName=1\n"), is_silent);
     gpu_close(f.gpu);
@@ -546,9 +516,8 @@ static void closing_does_not_wait_for_a_driver_that_hangs(void **state)
 
 /* ---- Without a driver ---- */
 
-static void simulated_devices_are_marked(void **state)
+static void simulated_devices_are_marked(void **)
 {
-    (void)state;
     const struct gpu_simulated simulated[] = {{"H100", UINT64_C(80) << 30, 2}, {"T4", 16 << 20, 1}};
     const struct gpu_config config = {
         .node = "n1", .simulated = simulated, .simulated_count = 2, .off = true};
@@ -567,9 +536,8 @@ static void simulated_devices_are_marked(void **state)
     gpu_close(g);
 }
 
-static void too_many_simulated_devices_are_refused(void **state)
+static void too_many_simulated_devices_are_refused(void **)
 {
-    (void)state;
     struct gpu_simulated simulated = {"H100", 1, GPUS_MAX};
     const struct gpu_config config = {.node = "n", .simulated = &simulated, .simulated_count = 1};
     struct gpu *g;
@@ -580,9 +548,8 @@ static void too_many_simulated_devices_are_refused(void **state)
     assert_int_equal(gpu_open(&g, &config, &msg).code, STATUS_LIMIT);
 }
 
-static void off_looks_for_nothing(void **state)
+static void off_looks_for_nothing(void **)
 {
-    (void)state;
     const struct gpu_config config = {.node = "n", .library = FAKE_NVML, .off = true};
     struct gpu *g;
     assert_int_equal(gpu_open(&g, &config, NULL).code, STATUS_OK);
@@ -592,9 +559,8 @@ static void off_looks_for_nothing(void **state)
     gpu_close(g);
 }
 
-static void opening_fails_clean(void **state)
+static void opening_fails_clean(void **)
 {
-    (void)state;
     char path[GPU_PATH_BYTES_MAX + 2];
     memset(path, 'x', sizeof path - 1);
     path[sizeof path - 1] = '\0';
@@ -611,9 +577,8 @@ static void opening_fails_clean(void **state)
     gpu_close(NULL);
 }
 
-static void names_of_codes_outside_are_unknown(void **state)
+static void names_of_codes_outside_are_unknown(void **)
 {
-    (void)state;
     assert_string_equal(gpu_state_name(GPU_STATE_SIMULATED), "simulated");
     assert_string_equal(gpu_state_name(7), "unknown");
     assert_string_equal(gpu_health_name(GPU_HEALTH_FAILED), "failed");
@@ -625,9 +590,8 @@ static bool three_processes(const struct gpu_inventory *i)
     return i->gpus_count == 1 && i->gpus[0].processes == 3;
 }
 
-static void processes_that_draw_count_too(void **state)
+static void processes_that_draw_count_too(void **)
 {
-    (void)state;
     struct fake f;
     fake_open(&f);
     fake_say(&f, "count=1\n0.uuid=GPU-1\n0.name=T4\n0.procs=1\n0.graphics=2\n");
@@ -636,9 +600,8 @@ static void processes_that_draw_count_too(void **state)
     fake_close(&f);
 }
 
-static void a_process_that_computes_and_draws_counts_as_drawing(void **state)
+static void a_process_that_computes_and_draws_counts_as_drawing(void **)
 {
-    (void)state;
     struct fake f;
     fake_open(&f);
     fake_say(&f, "count=1\n0.uuid=GPU-1\n0.name=T4\n0.procs=3\n0.graphics=2\n0.both=2\n");
@@ -648,9 +611,8 @@ static void a_process_that_computes_and_draws_counts_as_drawing(void **state)
     fake_close(&f);
 }
 
-static void a_gpu_has_the_number_of_its_node(void **state)
+static void a_gpu_has_the_number_of_its_node(void **)
 {
-    (void)state;
     struct fake f;
     fake_open(&f);
     unsigned minor = 0;
@@ -663,9 +625,8 @@ static void a_gpu_has_the_number_of_its_node(void **state)
     fake_close(&f);
 }
 
-static void a_reading_can_be_asked_for(void **state)
+static void a_reading_can_be_asked_for(void **)
 {
-    (void)state;
     struct fake f;
     fake_open(&f);
     const struct gpu_config config = {.library = FAKE_NVML, .node = "n1", .read_ms = 3600 * 1000};

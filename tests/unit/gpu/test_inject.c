@@ -15,9 +15,8 @@ static struct gpu_wanted wanted;
 static struct gpu_edits edits;
 static struct errmsg skipped;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     static const char *const folders[] = {folder.path};
     static char libraries[PATH_BYTES];
     folder_open(&folder);
@@ -29,9 +28,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     gpu_edits_close(&edits);
     folder_close(&folder);
     return 0;
@@ -62,9 +60,8 @@ static void common_put(const char *common)
     buffer_close(&b);
 }
 
-static void a_device_node_must_have_the_drivers_minor_number(void **state)
+static void a_device_node_must_have_the_drivers_minor_number(void **)
 {
-    (void)state;
     static const char *const rows[][2] = {
         {HEAD "devices:\n" DEVICE("0", "nvidia1"), NULL},
         {HEAD "devices:\n" DEVICE("0", "nvidia1") DEVICE("GPU-b", "nvidia1"), NULL},
@@ -81,9 +78,8 @@ static void a_device_node_must_have_the_drivers_minor_number(void **state)
     expect("/nvidia0 to /dev/extra" FIX);
 }
 
-static void an_index_is_refused_where_the_minor_number_proves_nothing(void **state)
+static void an_index_is_refused_where_the_minor_number_proves_nothing(void **)
 {
-    (void)state;
     text_put(&folder, "a.yaml",
              HEAD "devices:\n" DEVICE("0", "nvidia1") DEVICE("GPU-b", "nvidia1")
                  DEVICE("0:0", "nvidia1"));
@@ -97,9 +93,8 @@ static void an_index_is_refused_where_the_minor_number_proves_nothing(void **sta
     expect("does not list MIG-a" FIX);
 }
 
-static void a_stale_file_does_not_hide_a_good_file(void **state)
+static void a_stale_file_does_not_hide_a_good_file(void **)
 {
-    (void)state;
     common_put("");
     text_put(&folder, "z.yaml", HEAD "devices:\n" DEVICE("GPU-a", "nvidia0"));
     expect(NULL);
@@ -139,9 +134,8 @@ static void driver_put(void)
     link_put(&folder, "nvidia1", "/dev/zero");
 }
 
-static void without_a_cdi_file_the_drivers_files_are_found(void **state)
+static void without_a_cdi_file_the_drivers_files_are_found(void **)
 {
-    (void)state;
     char path[PATH_BYTES];
     driver_put();
     expect(NULL);
@@ -162,9 +156,8 @@ static void without_a_cdi_file_the_drivers_files_are_found(void **state)
     assert_true(installed != gpu_sources_stamp(&sources));
 }
 
-static void a_cdi_file_overrides_the_search(void **state)
+static void a_cdi_file_overrides_the_search(void **)
 {
-    (void)state;
     driver_put();
     const uint64_t without = gpu_sources_stamp(&sources);
     common_put("");
@@ -173,9 +166,8 @@ static void a_cdi_file_overrides_the_search(void **state)
     assert_true(without != gpu_sources_stamp(&sources));
 }
 
-static void an_unreadable_file_is_named_and_passed_over(void **state)
+static void an_unreadable_file_is_named_and_passed_over(void **)
 {
-    (void)state;
     text_put(&folder, "a.yaml", "kind: [");
     expect("a.yaml:");
     driver_put();
@@ -183,9 +175,8 @@ static void an_unreadable_file_is_named_and_passed_over(void **state)
     assert_non_null(strstr(skipped.text, "a.yaml:"));
 }
 
-static void after_a_driver_upgrade_the_new_files_are_found(void **state)
+static void after_a_driver_upgrade_the_new_files_are_found(void **)
 {
-    (void)state;
     common_put(
         " mounts: [{hostPath: /usr/lib/libcuda.so.0.1, containerPath: /lib/libcuda.so.0.1}]");
     expect("a.yaml is stale: the node lacks /usr/lib/libcuda.so.0.1" FIX);
@@ -195,18 +186,16 @@ static void after_a_driver_upgrade_the_new_files_are_found(void **state)
     assert_non_null(strstr(skipped.text, "a.yaml is stale"));
 }
 
-static void only_the_nodes_that_cuda_needs_must_exist(void **state)
+static void only_the_nodes_that_cuda_needs_must_exist(void **)
 {
-    (void)state;
     common_put(" deviceNodes: [{path: /dev/nvidia-modeset, hostPath: @/gone}]");
     expect(NULL);
     common_put(" deviceNodes: [{path: /dev/nvidia-uvm, hostPath: @/gone}]");
     expect("; fix: run nvidia-modprobe -u -c 0");
 }
 
-static void a_node_that_a_cell_cannot_open_is_refused(void **state)
+static void a_node_that_a_cell_cannot_open_is_refused(void **)
 {
-    (void)state;
     /* A new terminal is a character device whose mode any user can set. */
     const int terminal = posix_openpt(O_RDWR | O_NOCTTY | O_CLOEXEC);
     char name[PATH_BYTES];
@@ -220,9 +209,8 @@ static void a_node_that_a_cell_cannot_open_is_refused(void **state)
     assert_int_equal(close(terminal), 0);
 }
 
-static void links_are_followed_in_any_order_and_form(void **state)
+static void links_are_followed_in_any_order_and_form(void **)
 {
-    (void)state;
     static const char *const names[] = {"libcuda.so.5", "libcuda.so", "b.so", "libcuda.so.1"};
     text_put(&folder, "cuda", "");
     text_put(&folder, "cuda32", "\177ELF\001 has 32 bits");
@@ -245,9 +233,8 @@ static void links_are_followed_in_any_order_and_form(void **state)
     assert_string_equal(cdi_base_name(edits.libcuda), "cuda");
 }
 
-static void a_file_that_has_no_place_in_the_cell_is_left_out(void **state)
+static void a_file_that_has_no_place_in_the_cell_is_left_out(void **)
 {
-    (void)state;
     text_put(&folder, "a", "");
     common_put(" mounts:\n"
                " - {hostPath: @/a, containerPath: /tmp/nvidia-mps}\n"
@@ -274,9 +261,8 @@ static void mig_device_write(FILE *f, const char *name, int first, int end)
     }
 }
 
-static void a_file_for_56_mig_instances_loads(void **state)
+static void a_file_for_56_mig_instances_loads(void **)
 {
-    (void)state;
     for (int yaml = 0; yaml < 2; yaml++) {
         char path[PATH_BYTES], name[32];
         FILE *f = fopen(folder_path(&folder, yaml ? "a.yaml" : "a.json", path), "we");
@@ -300,9 +286,8 @@ static void a_file_for_56_mig_instances_loads(void **state)
     }
 }
 
-static void a_cdi_file_must_enable_forward_compatibility(void **state)
+static void a_cdi_file_must_enable_forward_compatibility(void **)
 {
-    (void)state;
     common_put("");
     expect(NULL);
     assert_false(edits.edits.cuda_compat);

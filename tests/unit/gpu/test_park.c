@@ -214,10 +214,9 @@ static void *libcuda_map(const char *version)
     return mapping;
 }
 
-static void a_process_with_another_libcuda_is_refused(void **state)
+static void a_process_with_another_libcuda_is_refused(void **)
 {
     struct world w;
-    (void)state;
     void *theirs = libcuda_map("615.71.09");
     open_world(&w, true);
     assert_int_equal(munmap(theirs, 1), 0);
@@ -328,11 +327,10 @@ static void ranks_have_their_memory(const struct server *s)
 /* ---- Tests ---- */
 
 /* The ranks hang or fail unless each stage runs for both at once, and ends before the next. */
-static void all_processes_with_cuda_are_parked_together(void **state)
+static void all_processes_with_cuda_are_parked_together(void **)
 {
     struct server s;
     struct world *w = &s.ranks[0];
-    (void)state;
     open_server(&s);
     assert_int_equal(device_holders(&s), 3);
     assert_int_equal(park(w).code, STATUS_OK);
@@ -343,13 +341,12 @@ static void all_processes_with_cuda_are_parked_together(void **state)
     close_server(&s, 0);
 }
 
-static void a_move_needs_a_pair_for_each_device(void **state)
+static void a_move_needs_a_pair_for_each_device(void **)
 {
     struct server s;
     struct world *w = &s.ranks[0];
     struct cuda_pair pairs[RANKS] = {{.from.bytes[15] = 0, .to.bytes[15] = 2},
                                      {.from.bytes[15] = 1, .to.bytes[15] = 3}};
-    (void)state;
     open_server(&s);
     assert_int_equal(park(w).code, STATUS_OK);
     for (unsigned i = 0; i < RANKS; i++) {
@@ -363,12 +360,11 @@ static void a_move_needs_a_pair_for_each_device(void **state)
     close_server(&s, RANKS);
 }
 
-static void no_rank_is_parked_unless_all_are_locked(void **state)
+static void no_rank_is_parked_unless_all_are_locked(void **)
 {
     struct server s;
     struct world *w = &s.ranks[0];
     char content[CONTENT_BYTES];
-    (void)state;
     open_server(&s);
     ask(&s.ranks[1], 't', content);
     assert_int_equal(park(w).code, STATUS_TIMEOUT);
@@ -390,11 +386,10 @@ static int restore_thread_after_exit(int pid, int *thread)
 
 /* The server exits once its ranks are listed. Their PIDs then name processes outside its tree, as
  * they would if the kernel had given them to another cell. */
-static void a_pid_that_has_left_the_tree_is_not_locked(void **state)
+static void a_pid_that_has_left_the_tree_is_not_locked(void **)
 {
     struct server s;
     struct world *w = &s.ranks[0];
-    (void)state;
     open_server(&s);
     before_exit = *w;
     w->cuda.restore_thread = restore_thread_after_exit;
@@ -404,10 +399,9 @@ static void a_pid_that_has_left_the_tree_is_not_locked(void **state)
     close_server(&s, 0);
 }
 
-static void an_unknown_error_counts_for_a_process_with_cuda(void **state)
+static void an_unknown_error_counts_for_a_process_with_cuda(void **)
 {
     struct world w;
-    (void)state;
     open_world(&w, true);
     assert_int_equal(setenv("FAKE_CUDA_FAULT", "cuCheckpointProcessGetRestoreThreadId=999", 1), 0);
     const struct status s = park(&w);
@@ -418,12 +412,11 @@ static void an_unknown_error_counts_for_a_process_with_cuda(void **state)
     close_world(&w, 0);
 }
 
-static void the_number_of_processes_is_bounded(void **state)
+static void the_number_of_processes_is_bounded(void **)
 {
     struct processes all;
     struct errmsg msg = {""};
     int ends[2];
-    (void)state;
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends), 0);
     for (int count = 1; count <= PROCESSES_MAX; count++) {
         if (count == PROCESSES_MAX) {
@@ -443,11 +436,10 @@ static void the_number_of_processes_is_bounded(void **state)
     }
 }
 
-static void what_was_on_the_device_comes_back(void **state)
+static void what_was_on_the_device_comes_back(void **)
 {
     struct world w;
     char content[CONTENT_BYTES];
-    (void)state;
     open_world(&w, true);
     assert_true(holds_device(&w));
     assert_int_equal(park(&w).code, STATUS_OK);
@@ -460,13 +452,12 @@ static void what_was_on_the_device_comes_back(void **state)
     close_world(&w, 0);
 }
 
-static void it_comes_back_on_another_device_where_a_pair_says_so(void **state)
+static void it_comes_back_on_another_device_where_a_pair_says_so(void **)
 {
     struct world w;
     char content[CONTENT_BYTES];
     struct cuda_pair wrong;
     struct cuda_pair right;
-    (void)state;
     open_world(&w, true);
     assert_int_equal(cuda_uuid_parse(first, &right.from, &w.msg).code, STATUS_OK);
     assert_int_equal(cuda_uuid_parse(second, &right.to, &w.msg).code, STATUS_OK);
@@ -484,11 +475,10 @@ static void it_comes_back_on_another_device_where_a_pair_says_so(void **state)
     close_world(&w, 1);
 }
 
-static void a_process_without_device_memory_is_left_alone(void **state)
+static void a_process_without_device_memory_is_left_alone(void **)
 {
     struct world w;
     char content[CONTENT_BYTES];
-    (void)state;
     open_world(&w, false);
     /* So any call but for the question whether it uses a device would fail. */
     ask(&w, 'm', content);
@@ -499,11 +489,10 @@ static void a_process_without_device_memory_is_left_alone(void **state)
     close_world(&w, 0);
 }
 
-static void the_drivers_errors_are_told(void **state)
+static void the_drivers_errors_are_told(void **)
 {
     struct world w;
     char content[CONTENT_BYTES];
-    (void)state;
     open_world(&w, true);
     ask(&w, 't', content);
     assert_int_equal(park(&w).code, STATUS_TIMEOUT);
@@ -518,11 +507,10 @@ static void the_drivers_errors_are_told(void **state)
     close_world(&w, 0);
 }
 
-static void a_driver_that_lacks_the_calls_is_named(void **state)
+static void a_driver_that_lacks_the_calls_is_named(void **)
 {
     struct cuda c;
     struct errmsg msg = {};
-    (void)state;
     assert_int_equal(cuda_open(&c, FAKE_CUDA_OLD, &msg).code, STATUS_UNSUPPORTED);
     assert_string_equal(msg.text, FAKE_CUDA_OLD " has no cuCheckpointProcessLock");
     assert_null(c.library);
@@ -530,14 +518,13 @@ static void a_driver_that_lacks_the_calls_is_named(void **state)
     assert_non_null(strstr(msg.text, "/nonexistent/libcuda.so.1"));
 }
 
-static void names_of_gpus_are_read(void **state)
+static void names_of_gpus_are_read(void **)
 {
     static const char *const wrong[] = {"", "GPU", "GPU-12",
                                         "GPU-0000000g-0000-0000-0000-000000000000",
                                         "GPU-00000000-0000-0000-0000-0000000000000"};
     struct cuda_uuid uuid;
     struct errmsg msg = {};
-    (void)state;
     assert_int_equal(cuda_uuid_parse("GPU-0123abcd-0000-0000-0000-0000000000Ff", &uuid, &msg).code,
                      STATUS_OK);
     assert_memory_equal(uuid.bytes, "\x01\x23\xab\xcd", 4);

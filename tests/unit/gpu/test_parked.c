@@ -39,7 +39,7 @@ static enum parked_fit fit(const struct gpu_inventory *i, const char *from, cons
     return parked_fits(made, i, &b, 1, why);
 }
 
-static void it_says_what_it_was_made_on(void **state)
+static void it_says_what_it_was_made_on(void **)
 {
     const struct gpu_inventory i = node("580.1", "13.0");
     const struct text two[] = {{.text = "GPU-a"}, {.text = "GPU-b"}};
@@ -47,7 +47,6 @@ static void it_says_what_it_was_made_on(void **state)
     char made[PARKED_TEXT_BYTES];
     char uuid[GPU_TEXT_BYTES];
     struct errmsg msg;
-    (void)state;
     assert_int_equal(parked_write(&i, &mig, 1, made, &msg).code, STATUS_OK);
     assert_string_equal(made, "580.1, H100 1g.10gb, MIG-m");
     assert_int_equal(parked_write(&i, two, 2, made, &msg).code, STATUS_OK);
@@ -62,7 +61,7 @@ static void it_says_what_it_was_made_on(void **state)
     assert_string_equal(uuid, "");
 }
 
-static void what_cannot_be_parked_is_refused(void **state)
+static void what_cannot_be_parked_is_refused(void **)
 {
     const struct gpu_inventory i = node("580.1", "13.0");
     const struct gpu_inventory old = node("575.57.08", "12.9");
@@ -73,7 +72,6 @@ static void what_cannot_be_parked_is_refused(void **state)
     const struct text many[PARKED_GPUS_MAX + 1] = {{.text = "GPU-a"}};
     char made[PARKED_TEXT_BYTES];
     struct errmsg msg;
-    (void)state;
     assert_int_equal(parked_write(&i, mixed, 2, made, &msg).code, STATUS_UNSUPPORTED);
     assert_int_equal(parked_write(&i, &gone, 1, made, &msg).code, STATUS_UNAVAILABLE);
     assert_int_equal(parked_write(&i, many, PARKED_GPUS_MAX + 1, made, &msg).code,
@@ -84,11 +82,10 @@ static void what_cannot_be_parked_is_refused(void **state)
     assert_string_equal(msg.text, "GPU snapshots need driver 580, and this node has 575.57.08");
 }
 
-static void memory_moves_between_gpus_but_not_between_mig_instances(void **state)
+static void memory_moves_between_gpus_but_not_between_mig_instances(void **)
 {
     const struct gpu_inventory new = node("580.1", "13.0");
     struct errmsg why;
-    (void)state;
     assert_int_equal(fit(&new, "GPU-a", "GPU-a", &why), PARKED_FITS);
     assert_int_equal(fit(&new, "GPU-a", "GPU-b", &why), PARKED_MOVES);
     assert_int_equal(fit(&new, "MIG-m", "MIG-m", &why), PARKED_FITS);
@@ -96,12 +93,11 @@ static void memory_moves_between_gpus_but_not_between_mig_instances(void **state
     assert_non_null(strstr(why.text, "created on MIG-m"));
 }
 
-static void another_kind_or_driver_does_not_fit(void **state)
+static void another_kind_or_driver_does_not_fit(void **)
 {
     const struct gpu_inventory same = node("580.1", "13.0");
     const struct gpu_inventory upgraded = node("580.12", "13.0");
     struct errmsg why;
-    (void)state;
     assert_int_equal(fit(&same, "GPU-a", "GPU-t", &why), PARKED_ELSEWHERE);
     assert_int_equal(fit(&same, "GPU-a", "MIG-m", &why), PARKED_ELSEWHERE);
     assert_int_equal(fit(&same, "MIG-m", "GPU-a", &why), PARKED_ELSEWHERE);

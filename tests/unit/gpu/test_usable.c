@@ -25,9 +25,8 @@ static bool read_again(void)
     return usable_read(&usable, &inventory, &clean, setup_stamp);
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     usable = (struct usable){.count = 0};
     clean = (struct clean){.count = 0};
     driver[0] = (struct gpu_report){.uuid = "A", .parent = "", .known = GPU_KNOWS_PROCESSES};
@@ -56,9 +55,8 @@ static bool is_offered(size_t k)
     return shown[k].health == GPU_HEALTH_OK && shown[k].dirty[0] == '\0';
 }
 
-static void a_device_is_offered_only_after_its_check(void **state)
+static void a_device_is_offered_only_after_its_check(void **)
 {
-    (void)state;
     assert_string_equal(shown[0].dirty, NODE_CHECKS_CUDA_PENDING);
     assert_non_null(usable_take(&usable, 0));
     assert_null(usable_take(&usable, 0));
@@ -67,9 +65,8 @@ static void a_device_is_offered_only_after_its_check(void **state)
     assert_null(usable_take(&usable, UINT64_MAX));
 }
 
-static void a_failed_check_is_repeated_at_growing_intervals(void **state)
+static void a_failed_check_is_repeated_at_growing_intervals(void **)
 {
-    (void)state;
     static const uint64_t seconds[] = {2, 4, 8, 16, 32, 60, 60};
     uint64_t now_us = 0;
     for (size_t i = 0; i < sizeof seconds / sizeof seconds[0]; i++) {
@@ -86,9 +83,8 @@ static void a_failed_check_is_repeated_at_growing_intervals(void **state)
     assert_true(is_offered(0));
 }
 
-static void a_changed_setup_makes_all_checks_due(void **state)
+static void a_changed_setup_makes_all_checks_due(void **)
 {
-    (void)state;
     count = 2;
     (void)read_again();
     check("A", "the cause", 0);
@@ -101,9 +97,8 @@ static void a_changed_setup_makes_all_checks_due(void **state)
     assert_true(is_offered(0) && is_offered(1));
 }
 
-static void an_xid_error_is_checked_once_the_instance_has_gone(void **state)
+static void an_xid_error_is_checked_once_the_instance_has_gone(void **)
 {
-    (void)state;
     check("A", NULL, 0);
     clean_use(&clean, (const char *[]){"A"}, 1, 0);
     driver[0].xid_count++;
@@ -116,9 +111,8 @@ static void an_xid_error_is_checked_once_the_instance_has_gone(void **state)
     assert_true(is_offered(0));
 }
 
-static void an_instances_failure_makes_a_check_due(void **state)
+static void an_instances_failure_makes_a_check_due(void **)
 {
-    (void)state;
     check("A", NULL, 0);
     usable_doubt(&usable, "A");
     (void)read_again();
@@ -127,9 +121,8 @@ static void an_instances_failure_makes_a_check_due(void **state)
     assert_true(is_offered(0));
 }
 
-static void a_device_that_recovers_is_checked_again(void **state)
+static void a_device_that_recovers_is_checked_again(void **)
 {
-    (void)state;
     check("A", NULL, 0);
     driver[0].health = GPU_HEALTH_DEGRADED;
     (void)read_again();
@@ -140,9 +133,8 @@ static void a_device_that_recovers_is_checked_again(void **state)
     assert_true(is_offered(0));
 }
 
-static void a_check_that_an_error_overtakes_does_not_count(void **state)
+static void a_check_that_an_error_overtakes_does_not_count(void **)
 {
-    (void)state;
     assert_non_null(usable_take(&usable, 0));
     driver[0].xid_count++;
     (void)read_again();
@@ -150,9 +142,8 @@ static void a_check_that_an_error_overtakes_does_not_count(void **state)
     assert_false(is_offered(0));
 }
 
-static void busy_and_unhealthy_devices_are_left_alone(void **state)
+static void busy_and_unhealthy_devices_are_left_alone(void **)
 {
-    (void)state;
     count = 2;
     driver[0].processes = 1;
     driver[1].health = GPU_HEALTH_DEGRADED;
@@ -160,9 +151,8 @@ static void busy_and_unhealthy_devices_are_left_alone(void **state)
     assert_null(usable_take(&usable, 0));
 }
 
-static void a_mig_instance_is_checked_after_an_error_of_its_gpu(void **state)
+static void a_mig_instance_is_checked_after_an_error_of_its_gpu(void **)
 {
-    (void)state;
     count = 2;
     driver[0].mig = true;
     driver[1].parent = "A";
@@ -174,9 +164,8 @@ static void a_mig_instance_is_checked_after_an_error_of_its_gpu(void **state)
     assert_false(is_offered(1));
 }
 
-static void a_device_that_returns_is_checked_again(void **state)
+static void a_device_that_returns_is_checked_again(void **)
 {
-    (void)state;
     check("A", NULL, 0);
     count = 0;
     (void)read_again();
@@ -185,9 +174,8 @@ static void a_device_that_returns_is_checked_again(void **state)
     assert_false(is_offered(0));
 }
 
-static void a_table_full_of_hanging_checks_offers_nothing(void **state)
+static void a_table_full_of_hanging_checks_offers_nothing(void **)
 {
-    (void)state;
     char uuid[16];
     driver[0].uuid = uuid;
     for (int i = 0; i <= 2 * GPUS_MAX; i++) {

@@ -40,7 +40,7 @@ static void request_expect(struct http_request r, struct function_header_rules r
     text_expect(&out, wanted);
 }
 
-static void the_clients_framing_is_replaced(void **state)
+static void the_clients_framing_is_replaced(void **)
 {
     const struct http_header headers[] = {{"host", "other"},
                                           {"transfer-encoding", "chunked"},
@@ -55,19 +55,17 @@ static void the_clients_framing_is_replaced(void **state)
                                           {"skep-invocation", "forged"},
                                           {"skep_user", "forged"}};
     struct http_request r = request_of(headers, COUNT(headers));
-    (void)state;
     r.body = bytes_of("abc", 3);
     request_expect(r, (struct function_header_rules){},
                    GET "text: kept\r\n" OURS "content-length: 3\r\n\r\nabc");
 }
 
-static void forwarded_headers_are_kept_only_from_a_proxy(void **state)
+static void forwarded_headers_are_kept_only_from_a_proxy(void **)
 {
     const struct http_header headers[] = {{"x-forwarded-for", "a"}, {"x-forwarded-for", "b"},
                                           {"x_forwarded_for", "c"}, {"x-forwarded-proto", "http"},
                                           {"forwarded", "for=a"},   {"x-real-ip", "a"}};
     struct http_request r = request_of(headers, COUNT(headers));
-    (void)state;
     request_expect(r, (struct function_header_rules){}, GET OURS "\r\n");
     r.address = "[2001:db8::1]:5000";
     request_expect(r, (struct function_header_rules){.behind_proxy = true},
@@ -75,7 +73,7 @@ static void forwarded_headers_are_kept_only_from_a_proxy(void **state)
                        "x-forwarded-for: a, b, 2001:db8::1\r\nx-forwarded-host: f.test\r\n\r\n");
 }
 
-static void skeps_credentials_never_reach_the_function(void **state)
+static void skeps_credentials_never_reach_the_function(void **)
 {
     const struct http_header headers[] = {{"authorization",
                                            "Bearer skep_0123456789abcdef0123456789abcdef"
@@ -84,7 +82,6 @@ static void skeps_credentials_never_reach_the_function(void **state)
                                           {"cookie", "login=1; a=2; login2=3;login =4"},
                                           {"cookie", "login=5"}};
     const struct http_request r = request_of(headers, COUNT(headers));
-    (void)state;
     request_expect(r, (struct function_header_rules){.own_cookie = "login"},
                    GET "authorization: Basic YTpi\r\ncookie: a=2; login2=3\r\n" OURS "\r\n");
 }
@@ -92,7 +89,7 @@ static void skeps_credentials_never_reach_the_function(void **state)
 #define DIGITS "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 #define TOKEN "skep_" DIGITS
 
-static void a_token_passes_in_no_header(void **state)
+static void a_token_passes_in_no_header(void **)
 {
     const struct http_header headers[] = {
         {"x-api-key", "own"},
@@ -113,19 +110,17 @@ static void a_token_passes_in_no_header(void **state)
         {"x-metric", "skep_agent_" DIGITS},
         {"x-empty", ""}};
     const struct http_request r = request_of(headers, COUNT(headers));
-    (void)state;
     request_expect(r, (struct function_header_rules){},
                    GET "x-api-key: own\r\nauthorization: Bearer own\r\ncookie: b=2\r\n"
                        "sec-websocket-protocol: chat, v2\r\nx-metric: skep_agent_" DIGITS
                        "\r\nx-empty: \r\n" OURS "\r\n");
 }
 
-static void only_a_websocket_handshake_upgrades(void **state)
+static void only_a_websocket_handshake_upgrades(void **)
 {
     const struct http_header headers[] = {{"connection", "keep-alive, Upgrade"},
                                           {"upgrade", "WebSocket"}};
     struct http_request r = request_of(headers, COUNT(headers));
-    (void)state;
     request_expect(r, (struct function_header_rules){},
                    GET OURS "connection: upgrade\r\nupgrade: websocket\r\n\r\n");
     r.old = true;
@@ -152,9 +147,8 @@ static void response_expect(const char *text, struct function_header_rules rules
     http_response_close(&p);
 }
 
-static void the_functions_framing_is_dropped(void **state)
+static void the_functions_framing_is_dropped(void **)
 {
-    (void)state;
     response_expect("HTTP/1.1 200 OK\r\nConnection: close, X-Hop\r\nX-Hop: 1\r\nDate: x\r\n"
                     "Keep-Alive: 5\r\nUpgrade: h2\r\nSkep-Node: n\r\nContent-Length: 0\r\n"
                     "ETag: e\r\n\r\n",
@@ -163,10 +157,9 @@ static void the_functions_framing_is_dropped(void **state)
                     (struct function_header_rules){}, "upgrade: websocket|");
 }
 
-static void a_redirect_keeps_the_link_only_on_its_host(void **state)
+static void a_redirect_keeps_the_link_only_on_its_host(void **)
 {
     const struct function_header_rules rules = {.sandbox_port = 80, .query_link = "L"};
-    (void)state;
     response_expect("HTTP/1.1 302 X\r\nLocation: http://localhost:80/a#b?\r\nLocation: /c\r\n\r\n",
                     rules, "location: /a?skep-link=L#b?|location: /c|");
     response_expect("HTTP/1.1 302 X\r\nLocation: //a\r\nLocation: /\\a\r\nLocation: /\t/a\r\n"
@@ -191,18 +184,17 @@ static void the_date_of_an_images_files_validates_nothing(void **state)
                     (struct function_header_rules){}, "etag: e|last-modified: later|");
 }
 
-static void a_cookie_stays_on_the_functions_host(void **state)
+static void a_cookie_stays_on_the_functions_host(void **)
 {
     static const char text[] = "HTTP/1.1 200 OK\r\n"
                                "Set-Cookie: domain=1; Path=/; DOMAIN = .test ;Secure\r\n"
                                "Set-Cookie: b=2; Domain=.Shop.test; Domain=myshop.test\r\n"
                                "Set-Cookie: login=3\r\nSet-Cookie: =login=4\r\n\r\n";
-    (void)state;
     response_expect(text, (struct function_header_rules){.own_cookie = "login"},
                     "set-cookie: domain=1; Path=/;Secure|set-cookie: b=2|");
 }
 
-static void a_long_connection_header_is_not_searched(void **state)
+static void a_long_connection_header_is_not_searched(void **)
 {
     char list[4096] = {};
     for (size_t i = 0; i < sizeof list - 1; i++) {
@@ -211,27 +203,24 @@ static void a_long_connection_header_is_not_searched(void **state)
     const struct http_header headers[] = {{"connection", "b"}, {"connection", list},
                                           {"connection", "c"}, {"a", "1"},
                                           {"b", "2"},          {"c", "3"}};
-    (void)state;
     request_expect(request_of(headers, COUNT(headers)), (struct function_header_rules){},
                    GET "a: 1\r\n" OURS "\r\n");
 }
 
-static void a_function_on_a_port_gets_only_its_own_hidden_cookies(void **state)
+static void a_function_on_a_port_gets_only_its_own_hidden_cookies(void **)
 {
     const struct function_header_rules rules = {.cookie_suffix = ".skep-8501-a"};
     const struct http_header headers[] = {
         {"cookie",
          "id.skep-8502-b=1; id.skep-8501-a=2; csrf=3; skep-instance-0=4; id.skep-8501-b=5"},
         {"cookie", "__Host-skep-login=6; skep-release-0=7"}};
-    (void)state;
     request_expect(request_of(headers, COUNT(headers)), rules,
                    GET "cookie: id=2; csrf=3\r\n" OURS "\r\n");
 }
 
-static void a_function_on_a_port_sets_only_its_own_hidden_cookies(void **state)
+static void a_function_on_a_port_sets_only_its_own_hidden_cookies(void **)
 {
     const struct function_header_rules rules = {.cookie_suffix = ".skep-8501-a"};
-    (void)state;
     response_expect("HTTP/1.1 200 X\r\nSet-Cookie: id=1; httponly\r\nSet-Cookie: csrf=HttpOnly\r\n"
                     "Set-Cookie: id.skep-8502-b=2\r\nSet-Cookie: =id.skep-8502-b=3\r\n"
                     "Set-Cookie: skep-instance-0=4\r\nClear-Site-Data: \"*\"\r\n"

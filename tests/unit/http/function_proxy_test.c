@@ -21,21 +21,16 @@ static struct http_session session;
 static struct upstream_request *call; /* NULL: it is canceled */
 static struct item_flow flow;         /* at the function */
 
-struct status upstream_request_start(struct upstream *u, struct upstream_request *r,
-                                     const struct message *m, struct errmsg *msg)
+struct status upstream_request_start(struct upstream *, struct upstream_request *r,
+                                     const struct message *m, struct errmsg *)
 {
-    (void)u;
-    (void)msg;
     assert_int_equal(m->type, MESSAGE_CALL);
     call = r;
     return status_ok();
 }
 
-bool upstream_permits(const struct upstream *u, const char *credential, const char *function)
+bool upstream_permits(const struct upstream *, const char *, const char *)
 {
-    (void)u;
-    (void)credential;
-    (void)function;
     return false;
 }
 
@@ -79,9 +74,8 @@ static void on_request(void *data, struct http_request *r)
     function_proxy_serve(data, r, &(struct function_target){.function = "site"});
 }
 
-static void on_wake(struct http_session *s)
+static void on_wake(struct http_session *)
 {
-    (void)s;
 }
 
 static void ask(const char *text)
@@ -96,9 +90,8 @@ static void ask(const char *text)
     http_session_feed(&session, bytes_of(text, strlen(text)));
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     http_session_close(&session);
     function_proxy_close(&front);
     http_server_stop(front.http, NULL);
@@ -125,9 +118,8 @@ static void head(size_t length)
 
 static const uint8_t body[ITEM_DATA_MAX];
 
-static void a_client_that_reads_nothing_earns_no_credit(void **state)
+static void a_client_that_reads_nothing_earns_no_credit(void **)
 {
-    (void)state;
     ask("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
     head(3 * sizeof body);
     item(body, sizeof body);
@@ -138,9 +130,8 @@ static void a_client_that_reads_nothing_earns_no_credit(void **state)
     assert_true(item_flow_is_open(&flow));
 }
 
-static void a_call_runs_on_after_a_response_that_has_used_up_its_credit(void **state)
+static void a_call_runs_on_after_a_response_that_has_used_up_its_credit(void **)
 {
-    (void)state;
     ask("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
     head(2 * sizeof body);
     item(body, sizeof body);
@@ -150,9 +141,8 @@ static void a_call_runs_on_after_a_response_that_has_used_up_its_credit(void **s
     assert_non_null(call);
 }
 
-static void a_long_body_that_nobody_reads_cancels_the_call(void **state)
+static void a_long_body_that_nobody_reads_cancels_the_call(void **)
 {
-    (void)state;
     ask("HEAD / HTTP/1.1\r\nHost: a\r\n\r\n");
     head(3 * sizeof body);
     item(body, sizeof body);
@@ -167,12 +157,11 @@ static void on_head_of_upload(void *data, struct http_request *r)
         data, r, &(struct function_target){.function = r->path + 1, .anonymous = anonymous});
 }
 
-static void a_body_counts_for_its_namespace_and_an_anonymous_one_apart(void **state)
+static void a_body_counts_for_its_namespace_and_an_anonymous_one_apart(void **)
 {
     static const char *const targets[] = {"a/f", "a/g", "b/f", "a/f?public", "f"};
     static const uint64_t held[] = {1, 2, 1, 1, 1};
     struct http_session uploads[5];
-    (void)state;
     ask("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
     shared.config.on_head = on_head_of_upload;
     for (size_t i = 0; i < 5; i++) {
@@ -203,16 +192,13 @@ static struct status post_as(struct http_session *s, const char *roles, const ch
                        named, NULL);
 }
 
-static void on_request_that_waits(void *data, struct http_request *r)
+static void on_request_that_waits(void *, struct http_request *)
 {
-    (void)data;
-    (void)r;
 }
 
-static void a_body_counts_for_its_tokens_namespace_whatever_the_url_names(void **state)
+static void a_body_counts_for_its_tokens_namespace_whatever_the_url_names(void **)
 {
     struct http_session s[4];
-    (void)state;
     ask("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
     shared.config.on_request = on_request_that_waits;
     shared.config.limits.bodies_bytes_max = 5;

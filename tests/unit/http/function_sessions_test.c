@@ -22,11 +22,10 @@ static struct function_affinity affinity_of(const char *address, const char *nam
     return function_affinity_of(&r, "f", "token", behind_proxy);
 }
 
-static void a_cookie_comes_back_for_its_function_only(void **state)
+static void a_cookie_comes_back_for_its_function_only(void **)
 {
     const struct id128 instance = {5, 6};
     char cookie[8 + AFFINITY_COOKIE_BYTES] = "other=; ";
-    (void)state;
     function_affinity_cookie(&(struct http_request){.secure = true}, "f", instance, cookie + 8);
     assert_non_null(strstr(cookie, "; Path=/; HttpOnly; SameSite=Lax; Secure"));
     assert_int_equal(id_compare(affinity_of("a:1", "cookie", cookie, false).instance, instance), 0);
@@ -36,12 +35,11 @@ static void a_cookie_comes_back_for_its_function_only(void **state)
     assert_true(id_is_zero(affinity_of("a:1", "cookie", cookie, false).instance));
 }
 
-static void the_cookies_of_releases_come_back_as_their_tokens(void **state)
+static void the_cookies_of_releases_come_back_as_their_tokens(void **)
 {
     char cookie[AFFINITY_COOKIE_BYTES], both[2 * AFFINITY_COOKIE_BYTES];
     uint64_t tokens[AFFINITY_RELEASES_MAX];
     struct call call = {};
-    (void)state;
     function_affinity_release_cookie(&(struct http_request){}, UINT64_C(0x0123456789abcdef),
                                      cookie);
     (void)snprintf(both, sizeof both, "skep-release-0123=4; %s; skep-release-01234567", cookie);
@@ -55,11 +53,10 @@ static void the_cookies_of_releases_come_back_as_their_tokens(void **state)
     assert_false(call.opens_page);
 }
 
-static void a_session_follows_the_address_of_the_client(void **state)
+static void a_session_follows_the_address_of_the_client(void **)
 {
     const char *header = "x-forwarded-for";
     const uint64_t session = affinity_of("192.0.2.1:1", header, "x", false).session;
-    (void)state;
     assert_int_equal(affinity_of("192.0.2.1:2", header, "y", false).session, session);
     assert_int_not_equal(affinity_of("192.0.2.2:1", header, "x", false).session, session);
     assert_int_equal(affinity_of("proxy:1", header, "forged, 192.0.2.1", true).session, session);
@@ -67,11 +64,10 @@ static void a_session_follows_the_address_of_the_client(void **state)
     assert_int_equal(affinity_of("192.0.2.1:1", "accept", "text/html,*/*", false).session, 0);
 }
 
-static void the_close_frame_comes_only_between_frames(void **state)
+static void the_close_frame_comes_only_between_frames(void **)
 {
     static const uint8_t long_frame[4 + 300] = {0x82, 126, 300 >> 8, 300 & 0xff};
     struct websocket_frames f = {};
-    (void)state;
     assert_memory_equal(websocket_frames_restart(&f).data, "\x88\x02\x03\xf4", 4);
     for (size_t at = 0; at < sizeof long_frame; at++) {
         websocket_frames_feed(&f, bytes_of(long_frame + at, 1));
@@ -83,9 +79,8 @@ static void the_close_frame_comes_only_between_frames(void **state)
     assert_int_equal(websocket_frames_restart(&f).size, 0);
 }
 
-static void only_websockets_and_event_streams_last(void **state)
+static void only_websockets_and_event_streams_last(void **)
 {
-    (void)state;
     assert_true(http_head_lasts(TEXT("HTTP/1.1 101 \r\n\r\n")));
     assert_true(http_head_lasts(TEXT("HTTP/1.0 200 \r\ncontent-TYPE:text/event-stream; a\r\n")));
     assert_false(http_head_lasts(TEXT("HTTP/1.1 200 \r\nContent-Type: text/html\r\n\r\n")));

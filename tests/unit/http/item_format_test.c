@@ -18,9 +18,8 @@ static enum item_format chosen(const char *accept)
         .headers = &(struct http_header){"accept", accept}, .headers_count = 1});
 }
 
-static void only_a_named_and_preferred_type_streams(void **state)
+static void only_a_named_and_preferred_type_streams(void **)
 {
-    (void)state;
     assert_int_equal(chosen(""), ITEM_FORMAT_NONE);
     assert_int_equal(chosen("*/*, text/*, application/octet-stream"), ITEM_FORMAT_NONE);
     assert_int_equal(chosen("text/event-stream;q=0"), ITEM_FORMAT_NONE);
@@ -50,9 +49,8 @@ static void expect(struct bytes wanted)
     buffer_close(&out);
 }
 
-static void each_value_is_one_event_and_forges_none(void **state)
+static void each_value_is_one_event_and_forges_none(void **)
 {
-    (void)state;
     writer = (struct item_writer){.format = ITEM_FORMAT_EVENTS};
     put(ITEM_KIND_JSON, "[1,", true);
     put(ITEM_KIND_JSON, "2]\n", false);
@@ -66,9 +64,8 @@ static void each_value_is_one_event_and_forges_none(void **state)
     EXPECT("data: ok\n\nevent: base64\ndata: /w==\n\nevent: end\ndata: {}\n\n");
 }
 
-static void a_failure_does_not_complete_a_cut_event(void **state)
+static void a_failure_does_not_complete_a_cut_event(void **)
 {
-    (void)state;
     writer = (struct item_writer){.format = ITEM_FORMAT_EVENTS};
     end(false);
     EXPECT("event: error\ndata: {}\n\n");
@@ -77,9 +74,8 @@ static void a_failure_does_not_complete_a_cut_event(void **state)
     EXPECT("data: half");
 }
 
-static void a_function_cannot_write_the_last_frame(void **state)
+static void a_function_cannot_write_the_last_frame(void **)
 {
-    (void)state;
     writer = (struct item_writer){.format = ITEM_FORMAT_FRAMES};
     put(ITEM_KIND_TEXT, "z", true);
     put(ITEM_KIND_END, "", false);
@@ -89,14 +85,13 @@ static void a_function_cannot_write_the_last_frame(void **state)
            "\5\0\0\0\2{}");
 }
 
-static void a_gap_is_an_error_also_before_the_reply(void **state)
+static void a_gap_is_an_error_also_before_the_reply(void **)
 {
     struct stream_item item = {.data = bytes_of("a", 1)};
     const struct message items = {.type = MESSAGE_ITEMS,
                                   .items = {.items = &item, .items_count = 1}};
     struct message reply = {.type = MESSAGE_CALL_REPLY, .call_reply = {.offset = item_cost(1)}};
     struct call_stream s = {};
-    (void)state;
     assert_int_equal(call_stream_take(&s, &reply).code, STATUS_UNKNOWN);
     assert_int_equal(call_stream_take(&s, &items).code, STATUS_OK);
     assert_int_equal(call_stream_take(&s, &reply).code, STATUS_OK);

@@ -17,9 +17,8 @@ static struct open_requests all;
 static struct open_request last;
 static struct errmsg msg;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     memset(&all, 0, sizeof all);
     return 0;
 }
@@ -48,9 +47,8 @@ static void shop_fills(size_t bytes)
     assert_non_null(strstr(msg.text, "of namespace shop has reached its limit"));
 }
 
-static void many_tokens_of_a_namespace_leave_requests_for_others(void **state)
+static void many_tokens_of_a_namespace_leave_requests_for_others(void **)
 {
-    (void)state;
     shop_fills(1);
     assert_in_range(all.all.count, OPEN_REQUESTS_MAX, 2 * OPEN_REQUESTS_MAX);
     for (unsigned k = 0; k < OPEN_REQUESTS_MAX / 10; k++) {
@@ -59,9 +57,8 @@ static void many_tokens_of_a_namespace_leave_requests_for_others(void **state)
     assert_true(add("operator", &(struct message){.type = MESSAGE_QUERY}, 1));
 }
 
-static void many_tokens_of_a_namespace_leave_bytes_for_others(void **state)
+static void many_tokens_of_a_namespace_leave_bytes_for_others(void **)
 {
-    (void)state;
     shop_fills(4 * MIB);
     assert_in_range(all.all.bytes, OPEN_REQUESTS_BYTES_MAX, 2 * OPEN_REQUESTS_BYTES_MAX);
     for (unsigned k = 0; k < 10; k++) {
@@ -69,9 +66,8 @@ static void many_tokens_of_a_namespace_leave_bytes_for_others(void **state)
     }
 }
 
-static void a_stuck_function_leaves_its_token_the_other_functions(void **state)
+static void a_stuck_function_leaves_its_token_the_other_functions(void **)
 {
-    (void)state;
     while (call("gateway", "stuck", MIB)) {
     }
     assert_string_equal(msg.text, "this token has reached its limit of open requests to stuck");
@@ -82,9 +78,8 @@ static void a_stuck_function_leaves_its_token_the_other_functions(void **state)
     assert_true(call("other", "stuck", MIB));
 }
 
-static void waits_take_nothing_from_other_requests(void **state)
+static void waits_take_nothing_from_other_requests(void **)
 {
-    (void)state;
     const struct message wait = {.type = MESSAGE_OUTCOME_QUERY, .outcome_query = {.wait_ms = 1}};
     for (const char *token = "abc"; *token != '\0'; token++) {
         while (add(token, &wait, 1)) {
@@ -101,9 +96,8 @@ static bool look_up(uint64_t client, unsigned tunnel)
     return status_is_ok(open_requests_add_lookup(&all, client, label, &last, &msg));
 }
 
-static void lookups_of_unknown_hosts_leave_capacity_for_other_clients(void **state)
+static void lookups_of_unknown_hosts_leave_capacity_for_other_clients(void **)
 {
-    (void)state;
     unsigned count = 0;
     while (look_up(1, count)) {
         count++;
@@ -115,9 +109,8 @@ static void lookups_of_unknown_hosts_leave_capacity_for_other_clients(void **sta
     assert_int_equal(all.all.count, 0);
 }
 
-static void a_busy_tunnel_leaves_capacity_for_other_tunnels(void **state)
+static void a_busy_tunnel_leaves_capacity_for_other_tunnels(void **)
 {
-    (void)state;
     for (uint64_t client = 1; look_up(client, 0); client++) {
     }
     assert_true(look_up(1, 1));

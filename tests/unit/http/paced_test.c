@@ -17,36 +17,31 @@ static struct http_request *request;
 static unsigned drained, gone;
 static struct buffer input;
 
-static void on_drained(struct http_request *r)
+static void on_drained(struct http_request *)
 {
-    (void)r;
     drained++;
 }
 
-static void on_gone(struct http_request *r)
+static void on_gone(struct http_request *)
 {
-    (void)r;
     gone++;
 }
 
-static void on_input(struct http_request *r, struct bytes piece)
+static void on_input(struct http_request *, struct bytes piece)
 {
-    (void)r;
     assert_true(status_is_ok(buffer_append(&input, piece.data, piece.size)));
 }
 
-static void on_request(void *data, struct http_request *r)
+static void on_request(void *, struct http_request *r)
 {
     static const struct http_handler handler = {
         .on_gone = on_gone, .on_drained = on_drained, .on_input = on_input};
-    (void)data;
     request = r;
     r->handler = &handler;
 }
 
-static void on_wake(struct http_session *s)
+static void on_wake(struct http_session *)
 {
-    (void)s;
 }
 
 static void open_with(const struct http_protocol *protocol, struct bytes first)
@@ -75,9 +70,8 @@ static void h2_open(void)
     open_with(&http_h2, bytes_of(text, sizeof text - 1));
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     http_session_close(&session);
     buffer_close(&input);
     return 0;
@@ -130,10 +124,9 @@ static void a_stream_is_drained_once_the_kernel_has_its_last_byte(void **state)
     }
 }
 
-static void a_closed_window_of_http2_holds_the_stream(void **state)
+static void a_closed_window_of_http2_holds_the_stream(void **)
 {
     static const uint8_t piece[65534];
-    (void)state;
     h2_open();
     begin((struct http_answer){.status = 200});
     http_stream_write(request, bytes_of(piece, sizeof piece));
@@ -183,9 +176,8 @@ static void a_sized_stream_is_complete_only_at_its_length(void **state)
     }
 }
 
-static void a_relayed_stream_gets_nothing_added_and_outlasts_a_stop(void **state)
+static void a_relayed_stream_gets_nothing_added_and_outlasts_a_stop(void **)
 {
-    (void)state;
     h1_open(GET);
     begin((struct http_answer){.status = 200, .type = "text/event-stream", .relayed = true});
     assert_false(wrote("no-store"));
@@ -197,9 +189,8 @@ static void a_relayed_stream_gets_nothing_added_and_outlasts_a_stop(void **state
     assert_true(session.out.size == 0 && gone == 0 && !session.over);
 }
 
-static void a_tunnel_passes_bytes_both_ways_and_can_pause(void **state)
+static void a_tunnel_passes_bytes_both_ways_and_can_pause(void **)
 {
-    (void)state;
     h1_open("GET / HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\nearly");
     begin((struct http_answer){.status = 101});
     assert_true(wrote("HTTP/1.1 101 ") && wrote("connection: upgrade\r\n\r\nab"));
@@ -213,9 +204,8 @@ static void a_tunnel_passes_bytes_both_ways_and_can_pause(void **state)
     assert_true(!wrote("\r\n0\r\n") && session.over);
 }
 
-static void a_stop_ends_a_tunnel(void **state)
+static void a_stop_ends_a_tunnel(void **)
 {
-    (void)state;
     h1_open("GET / HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n");
     begin((struct http_answer){.status = 101});
     http_session_stop(&session);

@@ -27,7 +27,7 @@ static const struct json_in *parse(const char *text)
     return status_is_ok(json_in_parse(text_of(text), &arena, &v, &msg)) ? v : NULL;
 }
 
-static void a_target_may_be_absolute_and_percent_encoded(void **state)
+static void a_target_may_be_absolute_and_percent_encoded(void **)
 {
     static const char *const rows[][2] = {
         {"/a?b=%6F", "-|/a|b=%6F"},
@@ -42,7 +42,6 @@ static void a_target_may_be_absolute_and_percent_encoded(void **state)
         {"ftp://h/a", "refused"},
         {"", "refused"},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         char text[64], found[64] = "refused";
         struct http_target t;
@@ -55,7 +54,7 @@ static void a_target_may_be_absolute_and_percent_encoded(void **state)
     }
 }
 
-static void a_number_is_whole_by_its_value(void **state)
+static void a_number_is_whole_by_its_value(void **)
 {
     static const struct {
         const char *text;
@@ -73,7 +72,6 @@ static void a_number_is_whole_by_its_value(void **state)
                                          "18446744073709551616",
                                          "1.00000000000000000000001",
                                          "1e99999999999999999999"};
-    (void)state;
     for (size_t i = 0; i < sizeof whole / sizeof whole[0]; i++) {
         assert_int_equal(parse(whole[i].text)->kind, JSON_IN_WHOLE);
         assert_int_equal(parse(whole[i].text)->number, whole[i].value);
@@ -83,12 +81,11 @@ static void a_number_is_whole_by_its_value(void **state)
     }
 }
 
-static void a_query_reads_numbers_as_json_does(void **state)
+static void a_query_reads_numbers_as_json_does(void **)
 {
     static const char *const good[] = {"delay_ms=1500.0", "delay_ms=001500", "delay%5Fms=1.5e3"};
     static const char *const bad[] = {"delay_ms=", "delay_ms=1.5", "delay_ms=1%00", "delay_ms=-0",
                                       "delay_ms%00=1"};
-    (void)state;
     for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {
         struct params p = {};
         assert_int_equal(params_read(&p, ~(param_set)0, good[i], &arena, &msg).code, STATUS_OK);
@@ -100,30 +97,27 @@ static void a_query_reads_numbers_as_json_does(void **state)
     }
 }
 
-static void a_null_member_is_absent_but_a_null_item_is_not(void **state)
+static void a_null_member_is_absent_but_a_null_item_is_not(void **)
 {
-    (void)state;
     const struct json_in *v = parse("{\"a\": null, \"b\": [null], \"c\": null}");
     assert_true(v->count == 1 && json_in_is(v->first, "b") && v->first->next == NULL);
     assert_int_equal(v->first->count, 1);
     assert_null(parse("{\"a\": null \"b\": 1}"));
 }
 
-static void a_byte_order_mark_is_skipped_and_utf16_is_named(void **state)
+static void a_byte_order_mark_is_skipped_and_utf16_is_named(void **)
 {
-    (void)state;
     assert_int_equal(parse("\xEF\xBB\xBF{}")->kind, JSON_IN_OBJECT);
     assert_null(parse("\xFF\xFE{"));
     assert_non_null(strstr(msg.text, "UTF-16"));
 }
 
-static void base64_has_two_alphabets_and_may_have_lines(void **state)
+static void base64_has_two_alphabets_and_may_have_lines(void **)
 {
     static const char *const good[] = {"+/+/YQ==", "-_-_YQ==", "-_-_YQ", "+/+\r\n/YQ=\n=\n"};
     static const char *const bad[] = {
         "YQ=", "Y", "YR", "YQ==YQ==", "YWJj=", "YQ===", "YW j", "===="};
     struct bytes data;
-    (void)state;
     for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {
         const struct json_in v = {.text = text_of(good[i])};
         assert_int_equal(json_in_base64(&v, &arena, &data, &msg).code, STATUS_OK);
@@ -135,9 +129,8 @@ static void base64_has_two_alphabets_and_may_have_lines(void **state)
     }
 }
 
-static void every_byte_counts_at_every_place_of_a_long_string(void **state)
+static void every_byte_counts_at_every_place_of_a_long_string(void **)
 {
-    (void)state;
     for (unsigned c = 1; c < 256; c++) {
         for (size_t at = 1; at <= 20; at++) {
             char text[] = "\"AAAAAAAAAAAAAAAAAAAAAAAA\"";
@@ -153,7 +146,7 @@ static void every_byte_counts_at_every_place_of_a_long_string(void **state)
     }
 }
 
-static void a_condition_is_a_list_of_tags(void **state)
+static void a_condition_is_a_list_of_tags(void **)
 {
     static const struct {
         const char *header;
@@ -169,7 +162,6 @@ static void a_condition_is_a_list_of_tags(void **state)
                 {"\"17\", *", ETAGS_MALFORMED},
                 {",", ETAGS_MALFORMED}};
     char index[ETAG_DIGITS_MAX + 1];
-    (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         assert_int_equal(etags_match(rows[i].header, "17"), rows[i].match);
         assert_false(etags_single(rows[i].header, index));

@@ -10,12 +10,9 @@
 /* The requests in the last report. */
 static uint64_t of_busy, of_quiet;
 
-struct status upstream_request_start(struct upstream *u, struct upstream_request *r,
-                                     const struct message *m, struct errmsg *msg)
+struct status upstream_request_start(struct upstream *, struct upstream_request *,
+                                     const struct message *m, struct errmsg *)
 {
-    (void)u;
-    (void)r;
-    (void)msg;
     of_busy = of_quiet = 0;
     for (size_t i = 0; i < m->web_report.counts_count; i++) {
         const struct web_count *c = &m->web_report.counts[i];
@@ -24,15 +21,13 @@ struct status upstream_request_start(struct upstream *u, struct upstream_request
     return status_ok();
 }
 
-void upstream_request_cancel(struct upstream_request *r)
+void upstream_request_cancel(struct upstream_request *)
 {
-    (void)r;
 }
 
-static void a_namespace_at_its_limit_leaves_counts_to_the_others(void **state)
+static void a_namespace_at_its_limit_leaves_counts_to_the_others(void **)
 {
     struct request_records r = {.counts = NULL};
-    (void)state;
     for (unsigned report = 0; report < 2; report++) {
         for (unsigned i = 0; i < 2 * REQUEST_COUNTS_MAX; i++) {
             const struct function_report kind = {.function = i % 2 == 0 ? "busy/a" : "busy/b",

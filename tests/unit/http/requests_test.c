@@ -79,9 +79,8 @@ static struct status message_read(enum message_type type, const char *text)
     return message_json_read(parse(text), type, &arena, &m, &msg);
 }
 
-static void a_message_is_read_by_its_fields(void **state)
+static void a_message_is_read_by_its_fields(void **)
 {
-    (void)state;
     assert_true(status_is_ok(message_read(
         MESSAGE_DEPLOY, "{\"dry_run\": true, \"inventory\": \"a\\u0000b\", \"spec\": {\"name\": "
                         "\"f\", \"cpu_millis\": 5, \"chunks_base64\": \"/w==\", \"env\": "
@@ -94,7 +93,7 @@ static void a_message_is_read_by_its_fields(void **state)
     assert_string_equal(spec->env[1].value, "2");
 }
 
-static void a_wrong_field_is_named(void **state)
+static void a_wrong_field_is_named(void **)
 {
     static const char *const cases[][2] = {
         {"{}", "spec is missing"},
@@ -108,20 +107,18 @@ static void a_wrong_field_is_named(void **state)
         {"{\"inventory\": \"\", \"inventory_base64\": \"\"}", "once each"},
         {"{\"inventory_base64\": \"*\"}", "inventory_base64: "},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         refused(message_read(MESSAGE_DEPLOY, cases[i][0]), STATUS_INVALID, cases[i][1]);
     }
 }
 
-static void an_answer_is_written_without_its_status(void **state)
+static void an_answer_is_written_without_its_status(void **)
 {
     struct json_out o = {};
     struct pair field = {.key = "a", .value = "\"", .value_kind = 1};
     struct record row = {.fields = &field, .fields_count = 1};
     static const char expected[] = "{\"message\":\"\",\"rows\":[{\"fields\":[{\"key\":\"a\","
                                    "\"value\":\"\\\"\",\"value_kind\":1}]}],\"pages\":0";
-    (void)state;
     message_json_write(
         &o, &(struct message){.type = MESSAGE_RECORDS,
                               .records = {.message = "", .rows = &row, .rows_count = 1}});
@@ -135,9 +132,8 @@ static struct status query_read(const char *text)
     return message_json_read_query(text, "why", &arena, &m, &msg);
 }
 
-static void a_query_string_has_the_fields_of_a_query(void **state)
+static void a_query_string_has_the_fields_of_a_query(void **)
 {
-    (void)state;
     assert_true(status_is_ok(query_read("name=shop%2F7&limit=7&newest=true&after=true")));
     assert_string_equal(m.query.what, "why");
     assert_string_equal(m.query.name, "shop/7");
@@ -156,9 +152,8 @@ static struct status action_read(const char *action, const char *text)
     return message_json_read_action(parse(text), request_arguments(action), &arena, &m.admin, &msg);
 }
 
-static void an_action_takes_only_its_own_arguments(void **state)
+static void an_action_takes_only_its_own_arguments(void **)
 {
-    (void)state;
     assert_true(status_is_ok(action_read(
         "node.drain", "{\"name\": \"n1\", \"args\": {\"deadline_ms\": 5e3, \"now\": true}}")));
     assert_string_equal(m.admin.name, "n1");
@@ -179,11 +174,10 @@ static void an_action_takes_only_its_own_arguments(void **state)
             "name, args");
 }
 
-static void a_frame_is_taken_only_whole(void **state)
+static void a_frame_is_taken_only_whole(void **)
 {
     struct buffer b = {};
     struct bytes payload;
-    (void)state;
     assert_true(
         status_is_ok(frame_put(&b, &(struct message){.type = MESSAGE_QUERY, .request = 7})));
     for (size_t size = 0; size < b.size; size++) {
@@ -204,12 +198,11 @@ static void begun(void *data)
     *(bool *)data = true;
 }
 
-static void an_upload_waits_only_for_its_own_namespace(void **state)
+static void an_upload_waits_only_for_its_own_namespace(void **)
 {
     static struct upload_turns all;
     struct upload_turn t[6];
     bool began[6] = {false};
-    (void)state;
     for (size_t i = 0; i < 6; i++) {
         t[i] = (struct upload_turn){
             .bytes = UPLOAD_TURNS_BYTES / 2, .begin = begun, .data = &began[i]};

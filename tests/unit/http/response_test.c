@@ -48,9 +48,8 @@ static void expect(const char *text, bool head_request, const char *wanted)
     }
 }
 
-static void each_framing_gives_the_body(void **state)
+static void each_framing_gives_the_body(void **)
 {
-    (void)state;
     expect(OK "Content-Length: 2\r\n\r\nabEXTRA", false, "200|content-length=2|ab");
     expect(OK "Transfer-Encoding: chunked\r\n\r\n1\r\na\r\n1\r\nb\r\n0\r\nT: x\r\n\r\n", false,
            "200|transfer-encoding=chunked|ab");
@@ -59,25 +58,22 @@ static void each_framing_gives_the_body(void **state)
            "101|upgrade=websocket|connection=upgrade|\x81\x01z");
 }
 
-static void some_responses_have_no_body_whatever_their_length(void **state)
+static void some_responses_have_no_body_whatever_their_length(void **)
 {
-    (void)state;
     expect(OK "Content-Length: 9\r\n\r\n", true, "200|content-length=9|");
     expect("HTTP/1.1 304 X\r\nContent-Length: 9\r\n\r\n", false, "304|content-length=9|");
     expect("HTTP/1.1 100 Continue\r\nA: b\r\n\r\nHTTP/1.1 204 X\r\nC: d\r\n\r\n", false,
            "204|c=d|");
 }
 
-static void headers_keep_their_order_and_repetitions(void **state)
+static void headers_keep_their_order_and_repetitions(void **)
 {
-    (void)state;
     expect(OK "Set-Cookie: a=1\r\nEmpty:\r\nSet-Cookie:  b=2 \r\nLast: \r\n\r\n", false,
            "200|set-cookie=a=1|empty=|set-cookie=b=2|last=|");
 }
 
-static void an_incomplete_or_ambiguous_response_is_refused(void **state)
+static void an_incomplete_or_ambiguous_response_is_refused(void **)
 {
-    (void)state;
     expect("", false, "is empty");
     expect(OK "A: b\r\n", false, "ends within its headers");
     expect(OK "Content-Length: 3\r\n\r\nab", false, "shorter than its Content-Length");
@@ -104,9 +100,8 @@ static void head_expect(size_t headers, size_t bytes, const char *wanted)
     buffer_close(&b);
 }
 
-static void a_head_may_reach_its_limits(void **state)
+static void a_head_may_reach_its_limits(void **)
 {
-    (void)state;
     head_expect(HTTP_RESPONSE_HEADERS_MAX, HTTP_RESPONSE_HEAD_BYTES_MAX, "200|a=b|");
     head_expect(HTTP_RESPONSE_HEADERS_MAX + 1, 2000, "more than 128 headers");
     head_expect(1, HTTP_RESPONSE_HEAD_BYTES_MAX + 1, "more than 32 KiB");

@@ -21,7 +21,7 @@ static const char *found(const struct route_table *t, const char *host, const ch
     return route != NULL ? route->function : "";
 }
 
-static void the_longest_prefix_of_whole_segments_wins(void **state)
+static void the_longest_prefix_of_whole_segments_wins(void **)
 {
     struct text host = {"a.test"}, api[] = {{"/api/"}, {"/v2/api"}}, users = {"/api/users"};
     const struct web_route routes[] = {
@@ -40,7 +40,6 @@ static void the_longest_prefix_of_whole_segments_wins(void **state)
                                           {"api--shop", "/", ""},
                                           {"b.test", "/", ""}};
     struct route_table t = {.hosts = NULL};
-    (void)state;
     for (size_t i = 0; i < COUNT(routes); i++) {
         struct web_route r = routes[i];
         r.hosts = &host;
@@ -58,19 +57,18 @@ static void the_longest_prefix_of_whole_segments_wins(void **state)
     assert_string_equal(found(&t, "a.test", "/"), "");
 }
 
-static void every_spelling_of_a_parent_segment_is_found(void **state)
+static void every_spelling_of_a_parent_segment_is_found(void **)
 {
     static const char *const climbing[] = {"/a/..",      "/a/../b",  "/a/..%2Fb",
                                            "/a/b%2f../", "/a/..\\b", "/a/..;x/b"};
     static const char *const plain[] = {"/", "/a/.", "/a/...", "/a/..b", "/a../b", "/a%2"};
-    (void)state;
     for (size_t i = 0; i < COUNT(climbing); i++) {
         assert_true(web_path_climbs(climbing[i]));
         assert_false(web_path_climbs(plain[i]));
     }
 }
 
-static void no_two_functions_share_a_default_host(void **state)
+static void no_two_functions_share_a_default_host(void **)
 {
     static const char *const names[] = {
         "a",
@@ -85,7 +83,6 @@ static void no_two_functions_share_a_default_host(void **state)
         "b/xn",
         "namespace-with-a-long-name-here/function-with-a-long-name-there"};
     char labels[COUNT(names)][WEB_LABEL_BYTES_MAX + 1];
-    (void)state;
     for (size_t i = 0; i < COUNT(names); i++) {
         assert_int_equal(web_label_of(names[i], labels[i]).code, STATUS_OK);
         assert_int_equal(web_base_check(labels[i], NULL).code, STATUS_OK);
@@ -116,9 +113,8 @@ static enum login_way way_of_basic(const char *pair)
     return way_of("authorization", value);
 }
 
-static void only_a_text_in_the_form_of_a_token_counts(void **state)
+static void only_a_text_in_the_form_of_a_token_counts(void **)
 {
-    (void)state;
     assert_int_equal(way_of("authorization", "bearer  " TOKEN), LOGIN_BEARER);
     assert_int_equal(way_of("skep-token", TOKEN), LOGIN_HEADER);
     assert_int_equal(way_of_basic("anybody:" TOKEN), LOGIN_BASIC);
@@ -130,7 +126,7 @@ static void only_a_text_in_the_form_of_a_token_counts(void **state)
     assert_int_equal(way_of("authorization", "Bearer public:default"), LOGIN_NONE);
 }
 
-static void a_basic_login_is_whole_groups_of_the_standard_alphabet(void **state)
+static void a_basic_login_is_whole_groups_of_the_standard_alphabet(void **)
 {
     static const struct {
         const char *before, *after;
@@ -140,7 +136,6 @@ static void a_basic_login_is_whole_groups_of_the_standard_alphabet(void **state)
                 {"Pz8/ ", "", LOGIN_NONE},     {"Pz8/", "AA", LOGIN_NONE},
                 {"Pz8/", "!!!!", LOGIN_NONE}};
     char digits[256], value[512];
-    (void)state;
     (void)EVP_EncodeBlock((uint8_t *)digits, (const uint8_t *)":" TOKEN, (int)strlen(":" TOKEN));
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         (void)snprintf(value, sizeof value, "Basic %s%s%s", rows[i].before, digits, rows[i].after);
@@ -148,12 +143,11 @@ static void a_basic_login_is_whole_groups_of_the_standard_alphabet(void **state)
     }
 }
 
-static void a_browser_key_must_match_whole(void **state)
+static void a_browser_key_must_match_whole(void **)
 {
     const char *rest = NULL;
     struct http_header h = {"cookie", "a=b; skep_key=" KEY "; c=d"};
     struct http_request r = {.query = "skep_key=" KEY "&a=b", .headers = &h, .headers_count = 1};
-    (void)state;
     assert_true(login_key_in_query(&r, KEY, &rest) && login_key_in_cookie(&r, KEY));
     assert_string_equal(rest, "a=b");
     r.query = h.value = "skep_key=" KEY "0";
@@ -162,7 +156,7 @@ static void a_browser_key_must_match_whole(void **state)
     assert_false(login_key_in_query(&r, KEY, &rest) || login_key_in_cookie(&r, KEY));
 }
 
-static void another_origin_may_only_link(void **state)
+static void another_origin_may_only_link(void **)
 {
     static const struct {
         const char *method;
@@ -176,7 +170,6 @@ static void another_origin_may_only_link(void **state)
                 {"GET", {{"upgrade", "websocket"}, {"origin", "https://f.test:8"}}, false},
                 {"GET", {{"upgrade", "websocket"}, {"origin", "https://g.test:8"}}, true},
                 {"GET", {{"upgrade", "websocket"}, {"origin", "null"}}, true}};
-    (void)state;
     for (size_t i = 0; i < COUNT(rows); i++) {
         const struct http_request r = {.method = rows[i].method,
                                        .host = "f.test:8",

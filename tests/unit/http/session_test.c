@@ -13,28 +13,24 @@ static struct http_shared shared;
 static struct http_session session;
 static struct http_request *request;
 
-static void on_request(void *data, struct http_request *r)
+static void on_request(void *, struct http_request *r)
 {
-    (void)data;
     request = r;
 }
 
-static void on_wake(struct http_session *s)
+static void on_wake(struct http_session *)
 {
-    (void)s;
 }
 
-static int session_setup(void **state)
+static int session_setup(void **)
 {
-    (void)state;
     request = NULL;
     http_shared_init(&shared, &(struct http_config){.on_request = on_request}, on_wake);
     return status_is_ok(http_session_open(&session, &shared, &http_h1, "test", false)) ? 0 : -1;
 }
 
-static int session_teardown(void **state)
+static int session_teardown(void **)
 {
-    (void)state;
     http_session_close(&session);
     return 0;
 }
@@ -57,10 +53,9 @@ static bool holds(const struct buffer *b, const char *text)
     return b->size > 0 && memmem(b->data, b->size, text, strlen(text)) != NULL;
 }
 
-static void a_body_may_take_any_time_at_the_rate_and_not_a_byte_less(void **state)
+static void a_body_may_take_any_time_at_the_rate_and_not_a_byte_less(void **)
 {
     static const uint8_t piece[10 << 10];
-    (void)state;
     feed("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9999999\r\n\r\n");
     for (int i = 0; i < 100; i++) {
         http_session_feed(&session, bytes_of(piece, sizeof piece));
@@ -100,17 +95,15 @@ static bool stream_was_sent(uint8_t type)
     return false;
 }
 
-static void on_head(void *data, struct http_request *r)
+static void on_head(void *, struct http_request *r)
 {
-    (void)data;
     request = r;
 }
 
 /* Streams 1 and 3 have begun a POST; `request` is the latter. */
-static int uploads_setup(void **state)
+static int uploads_setup(void **)
 {
     static const uint8_t post[] = {0x83, 0x87, 0x84, 0x01, 1, 'a'};
-    (void)state;
     http_shared_init(&shared, &(struct http_config){.on_head = on_head, .on_request = on_request},
                      on_wake);
     assert_true(status_is_ok(http_session_open(&session, &shared, &http_h2, "test", true)));
@@ -147,18 +140,16 @@ static void refuse(void)
     assert_true(stream_was_sent(FRAME_HEADERS));
 }
 
-static void a_body_may_wait_behind_another_while_the_connection_is_busy(void **state)
+static void a_body_may_wait_behind_another_while_the_connection_is_busy(void **)
 {
-    (void)state;
     assert_true(upload(1, FRAME_BYTES, 60));
     assert_int_equal(shared.stats.requests, 2);
     pass_ms(10 * 1000 + 1);
     assert_int_equal(shared.stats.refusals_total[HTTP_CAUSE_SLOW], 2);
 }
 
-static void a_refused_body_is_dropped_until_it_stops(void **state)
+static void a_refused_body_is_dropped_until_it_stops(void **)
 {
-    (void)state;
     refuse();
     assert_true(upload(3, FRAME_BYTES, 100));
     assert_int_equal(shared.stats.bodies_bytes, 0);
@@ -166,17 +157,15 @@ static void a_refused_body_is_dropped_until_it_stops(void **state)
     assert_true(stream_was_sent(FRAME_RESET));
 }
 
-static void a_refused_body_may_not_trickle(void **state)
+static void a_refused_body_may_not_trickle(void **)
 {
-    (void)state;
     refuse();
     assert_true(upload(3, 1, 10));
     assert_false(upload(3, 1, 1));
 }
 
-static void a_refused_body_may_not_be_endless(void **state)
+static void a_refused_body_may_not_be_endless(void **)
 {
-    (void)state;
     refuse();
     assert_true(upload(3, HTTP_DROP_BYTES_MAX / 32, 32));
     assert_false(upload(3, FRAME_BYTES, 1));
@@ -184,9 +173,8 @@ static void a_refused_body_may_not_be_endless(void **state)
 
 /* ---- Both versions ---- */
 
-static void an_old_upload_gives_its_memory_to_a_new_one(void **state)
+static void an_old_upload_gives_its_memory_to_a_new_one(void **)
 {
-    (void)state;
     shared.config.limits.bodies_bytes_max = 5;
     feed("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\n1234");
     for (int late = 0; late <= 1; late++) {
@@ -202,9 +190,8 @@ static void an_old_upload_gives_its_memory_to_a_new_one(void **state)
     }
 }
 
-static void on_head_of_holder(void *data, struct http_request *r)
+static void on_head_of_holder(void *, struct http_request *r)
 {
-    (void)data;
     r->body_holder = (uint64_t)r->path[1];
 }
 
@@ -221,10 +208,9 @@ static bool upload_begin(struct http_session *s, char holder, int bytes)
     return !holds(&s->out, "HTTP/1.1 503 ");
 }
 
-static void a_holder_at_its_bound_stops_no_other(void **state)
+static void a_holder_at_its_bound_stops_no_other(void **)
 {
     struct http_session s[8];
-    (void)state;
     shared.config.on_head = on_head_of_holder;
     shared.config.limits.bodies_bytes_max = 100;
     assert_true(upload_begin(&s[0], 'a', 20));
@@ -247,9 +233,8 @@ static void a_holder_at_its_bound_stops_no_other(void **state)
     http_session_close(&s[7]);
 }
 
-static void a_head_that_trickles_gains_no_time(void **state)
+static void a_head_that_trickles_gains_no_time(void **)
 {
-    (void)state;
     feed("GET / HTTP/1.1\r\n");
     for (int i = 0; i < 10; i++) {
         feed("A: b\r\n");
@@ -260,9 +245,8 @@ static void a_head_that_trickles_gains_no_time(void **state)
     assert_true(session.over && holds(&session.out, "HTTP/1.1 408 "));
 }
 
-static void a_silent_event_stream_gets_comments_and_stays(void **state)
+static void a_silent_event_stream_gets_comments_and_stays(void **)
 {
-    (void)state;
     feed("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
     http_stream_begin(request, &(struct http_answer){.status = 200, .type = "text/event-stream"},
                       0);
@@ -275,9 +259,8 @@ static void a_silent_event_stream_gets_comments_and_stays(void **state)
     assert_false(session.over);
 }
 
-static void the_cap_of_a_stream_counts_earlier_turns_only(void **state)
+static void the_cap_of_a_stream_counts_earlier_turns_only(void **)
 {
-    (void)state;
     feed("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
     http_stream_begin(request, &(struct http_answer){.status = 200}, 10);
     session.unsent = 10;
@@ -295,10 +278,9 @@ static void the_cap_of_a_stream_counts_earlier_turns_only(void **state)
     assert_int_equal(shared.stats.gone_total, 1);
 }
 
-static void an_event_is_appended_whole_or_not_at_all(void **state)
+static void an_event_is_appended_whole_or_not_at_all(void **)
 {
     static const uint8_t data[200];
-    (void)state;
     struct buffer b = {};
     assert_true(status_is_ok(http_event_format(&b, "7\nforged", "name\r", bytes_of(NULL, 0))));
     const char expected[] = "id: 7\nevent: name\ndata: \n\n";

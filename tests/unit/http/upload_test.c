@@ -42,19 +42,14 @@ static uint8_t byte_at(size_t at)
     return (uint8_t)(at % 251);
 }
 
-bool upstream_permits(const struct upstream *u, const char *credential, const char *function)
+bool upstream_permits(const struct upstream *, const char *, const char *)
 {
-    (void)u;
-    (void)credential;
-    (void)function;
     return false;
 }
 
-struct status upstream_request_start(struct upstream *u, struct upstream_request *r,
-                                     const struct message *m, struct errmsg *msg)
+struct status upstream_request_start(struct upstream *, struct upstream_request *r,
+                                     const struct message *m, struct errmsg *)
 {
-    (void)u;
-    (void)msg;
     t.call = r;
     t.type = m->type;
     if (m->type == MESSAGE_CALL) {
@@ -65,9 +60,8 @@ struct status upstream_request_start(struct upstream *u, struct upstream_request
     return status_ok();
 }
 
-void upstream_request_cancel(struct upstream_request *r)
+void upstream_request_cancel(struct upstream_request *)
 {
-    (void)r;
     t.call = NULL;
 }
 
@@ -117,22 +111,19 @@ static void on_head(void *data, struct http_request *r)
     function_proxy_serve(data, r, &target);
 }
 
-static void on_wake(struct http_session *s)
+static void on_wake(struct http_session *)
 {
-    (void)s;
 }
 
-static void on_request(void *data, struct http_request *r)
+static void on_request(void *, struct http_request *r)
 {
-    (void)data;
     fail_msg("%s has no handler", r->path);
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
     const struct http_config config = {
         .on_head = on_head, .on_request = on_request, .data = &front};
-    (void)state;
     memset(&t, 0, sizeof t);
     front = (struct front){.loop = &loop};
     assert_int_equal(uv_loop_init(&loop), 0);
@@ -142,9 +133,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     http_session_close(&session);
     assert_int_equal(shared.stats.bodies_bytes, 0);
     function_proxy_close(&front);
@@ -226,9 +216,8 @@ static void pass(int64_t ms)
     http_session_tick(&session);
 }
 
-static void a_body_waits_for_the_first_credit_and_holds_its_client_back(void **state)
+static void a_body_waits_for_the_first_credit_and_holds_its_client_back(void **)
 {
-    (void)state;
     put(LARGE, "");
     assert_true(t.body_follows);
     assert_non_null(strstr(t.head, "content-length: 4194305\r\n\r\n"));
@@ -241,26 +230,23 @@ static void a_body_waits_for_the_first_credit_and_holds_its_client_back(void **s
     transfer(LARGE);
 }
 
-static void a_body_that_fits_stays_in_the_payload(void **state)
+static void a_body_that_fits_stays_in_the_payload(void **)
 {
-    (void)state;
     put(PAYLOAD_BYTES_MAX - HTTP_CALLER_BYTES_MAX - 200, "");
     body_until(PAYLOAD_BYTES_MAX - HTTP_CALLER_BYTES_MAX - 200);
     assert_int_equal(t.call->retries, 1);
     assert_false(t.body_follows);
 }
 
-static void a_body_that_fits_only_without_its_head_follows_it(void **state)
+static void a_body_that_fits_only_without_its_head_follows_it(void **)
 {
-    (void)state;
     put(PAYLOAD_BYTES_MAX, "");
     transfer(PAYLOAD_BYTES_MAX);
     assert_non_null(strstr(t.head, "content-length: 4194304\r\n\r\n"));
 }
 
-static void chunks_follow_once_they_have_outgrown_a_payload(void **state)
+static void chunks_follow_once_they_have_outgrown_a_payload(void **)
 {
-    (void)state;
     feed("POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n400001\r\n");
     body_until(LARGE - 1);
     assert_null(t.call);
@@ -285,9 +271,8 @@ static void an_upload_has_at_most_1_gib(void **state)
     assert_true(wrote("HTTP/1.1 413") && t.call == NULL);
 }
 
-static void chunks_beyond_the_limit_cancel_the_call(void **state)
+static void chunks_beyond_the_limit_cancel_the_call(void **)
 {
-    (void)state;
     feed("POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\nfffffff\r\n");
     session.exchanges->request.upload_bytes_max = LARGE;
     body_until(LARGE);
@@ -298,9 +283,8 @@ static void chunks_beyond_the_limit_cancel_the_call(void **state)
     assert_true(wrote("HTTP/1.1 413") && t.call == NULL && !t.ended);
 }
 
-static void the_client_continues_when_the_function_asks(void **state)
+static void the_client_continues_when_the_function_asks(void **)
 {
-    (void)state;
     put(LARGE, "Expect: 100-continue\r\n");
     pass(10 * IDLE_MS);
     assert_false(wrote("HTTP/1.1"));
@@ -308,9 +292,8 @@ static void the_client_continues_when_the_function_asks(void **state)
     assert_true(wrote("HTTP/1.1 100 Continue"));
 }
 
-static void a_token_is_judged_before_the_call_starts(void **state)
+static void a_token_is_judged_before_the_call_starts(void **)
 {
-    (void)state;
     t.credential = "token";
     put(LARGE, "");
     body_until(LARGE);
@@ -320,9 +303,8 @@ static void a_token_is_judged_before_the_call_starts(void **state)
     transfer(LARGE);
 }
 
-static void a_client_that_trickles_cancels_the_call(void **state)
+static void a_client_that_trickles_cancels_the_call(void **)
 {
-    (void)state;
     put(LARGE, "");
     credit();
     pass(0);
@@ -335,9 +317,8 @@ static void a_client_that_trickles_cancels_the_call(void **state)
     assert_true(wrote("HTTP/1.1 408") && t.call == NULL && !t.ended);
 }
 
-static void a_client_that_leaves_cancels_the_call(void **state)
+static void a_client_that_leaves_cancels_the_call(void **)
 {
-    (void)state;
     put(LARGE, "");
     credit();
     body_feed(1);
@@ -345,18 +326,16 @@ static void a_client_that_leaves_cancels_the_call(void **state)
     assert_true(t.call == NULL && !t.ended);
 }
 
-static void the_body_goes_on_beside_a_response(void **state)
+static void the_body_goes_on_beside_a_response(void **)
 {
-    (void)state;
     put(LARGE, "Expect: 100-continue\r\n");
     respond("HTTP/1.1 200 OK\r\n\r\nearly");
     assert_true(wrote("100 Continue\r\n\r\nHTTP/1.1 200") && wrote("early"));
     transfer(LARGE);
 }
 
-static void a_function_that_reads_on_after_its_response_is_canceled(void **state)
+static void a_function_that_reads_on_after_its_response_is_canceled(void **)
 {
-    (void)state;
     put(LARGE, "");
     body_until(LARGE);
     respond("HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\n\r\n");
@@ -366,35 +345,31 @@ static void a_function_that_reads_on_after_its_response_is_canceled(void **state
     assert_true(t.call == NULL && t.input.offset == 0);
 }
 
-static void a_response_that_ends_amid_the_body_cancels_the_call(void **state)
+static void a_response_that_ends_amid_the_body_cancels_the_call(void **)
 {
-    (void)state;
     put(LARGE, "");
     credit();
     respond("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n");
     assert_true(t.call == NULL && !t.ended);
 }
 
-static void a_runner_without_uploads_gives_413(void **state)
+static void a_runner_without_uploads_gives_413(void **)
 {
-    (void)state;
     put(LARGE, "");
     t.call->answered(t.call, &(struct message){.type = MESSAGE_CALL_REPLY,
                                                .call_reply.code = STATUS_UNSUPPORTED});
     assert_int_equal(t.status, 413);
 }
 
-static void a_handshake_is_no_upload(void **state)
+static void a_handshake_is_no_upload(void **)
 {
-    (void)state;
     feed("GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: websocket\r\n"
          "Content-Length: 5000000\r\n\r\n");
     assert_true(wrote("HTTP/1.1 413") && t.call == NULL);
 }
 
-static void an_upload_needs_a_share_of_the_memory(void **state)
+static void an_upload_needs_a_share_of_the_memory(void **)
 {
-    (void)state;
     shared.config.limits.bodies_bytes_max = HTTP_UPLOAD_AHEAD_BYTES - 1;
     put(LARGE, "");
     assert_true(wrote("HTTP/1.1 503") && t.call == NULL);
@@ -423,7 +398,7 @@ static void h2_body_until(size_t size, size_t *window)
     }
 }
 
-static void http2_holds_back_the_stream_and_not_the_connection(void **state)
+static void http2_holds_back_the_stream_and_not_the_connection(void **)
 {
     /* The preface, SETTINGS, its acknowledgment, and POST / with a length of 5 MiB. */
     static const char start[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
@@ -433,7 +408,6 @@ static void http2_holds_back_the_stream_and_not_the_connection(void **state)
                                 "5242880";
     enum { SIZE = 5 << 20 };
     size_t window = H2_WINDOW, ahead = 0;
-    (void)state;
     http_session_close(&session);
     assert_true(status_is_ok(http_session_open(&session, &shared, &http_h2, "test", false)));
     http_session_feed(&session, bytes_of(start, sizeof start - 1));

@@ -24,71 +24,53 @@ static struct link {
     unsigned items[2]; /* messages sent, by the number of their invocation */
 } leader;
 
-void injector_take(struct injector *j, const struct drill *d, struct drill_state *out)
+void injector_take(struct injector *, const struct drill *, struct drill_state *)
 {
-    (void)j;
-    (void)d;
-    (void)out;
     fail_msg("nobody has ordered a fault");
 }
 
-struct status link_hub_open(struct link_hub **out, struct uv_loop_s *loop,
-                            const struct tls_identity *own, const struct link_limits *limits,
-                            const struct link_events *events, struct errmsg *msg)
+struct status link_hub_open(struct link_hub **out, struct uv_loop_s *, const struct tls_identity *,
+                            const struct link_limits *limits, const struct link_events *events,
+                            struct errmsg *)
 {
-    (void)loop;
-    (void)own;
-    (void)msg;
     assert_int_equal(limits->send_queue_bytes, 0);
     *out = NULL;
     leader = (struct link){.events = *events};
     return status_ok();
 }
 
-void link_hub_close(struct link_hub *hub, void (*cb)(void *data), void *data)
+void link_hub_close(struct link_hub *, void (*cb)(void *data), void *data)
 {
-    (void)hub;
     leader.events.on_close(leader.events.data, &leader, status_of(STATUS_CANCELED), "closed");
     cb(data);
 }
 
-struct status link_hub_dial(struct link_hub *hub, const char *address,
-                            const struct identity *expect, uint64_t tag, struct errmsg *msg)
+struct status link_hub_dial(struct link_hub *, const char *, const struct identity *, uint64_t tag,
+                            struct errmsg *)
 {
-    (void)hub;
-    (void)address;
-    (void)expect;
-    (void)msg;
     assert_int_equal(tag, 0);
     return status_ok();
 }
 
-void link_hub_undial(struct link_hub *hub, const char *address, uint64_t tag)
+void link_hub_undial(struct link_hub *, const char *address, uint64_t)
 {
-    (void)hub;
-    (void)tag;
     fail_msg("%s is undialled", address);
 }
 
-const struct identity *link_hub_own(const struct link_hub *hub)
+const struct identity *link_hub_own(const struct link_hub *)
 {
     static const struct identity own;
-    (void)hub;
     return &own;
 }
 
-const struct identity *link_peer(const struct link *l)
+const struct identity *link_peer(const struct link *)
 {
     static const struct identity peer;
-    (void)l;
     return &peer;
 }
 
-struct status link_hub_renew(struct link_hub *hub, const struct tls_identity *own,
-                             struct errmsg *msg)
+struct status link_hub_renew(struct link_hub *, const struct tls_identity *, struct errmsg *msg)
 {
-    (void)hub;
-    (void)own;
     return status_fail(msg, STATUS_UNSUPPORTED, "the test has no certificate");
 }
 
@@ -109,9 +91,8 @@ struct status link_send(struct link *l, const struct bytes *parts, size_t count)
     return status_ok();
 }
 
-struct status link_send_piece(struct link *l, struct bytes piece, bool is_last)
+struct status link_send_piece(struct link *l, struct bytes piece, bool)
 {
-    (void)is_last;
     l->queued += piece.size;
     return status_ok();
 }
@@ -122,9 +103,8 @@ void link_on_sent(struct link *l, void (*fn)(void *data), void *data)
     l->sent_data = data;
 }
 
-size_t link_backlog_bytes(struct link *l)
+size_t link_backlog_bytes(struct link *)
 {
-    (void)l;
     return LINK_BACKLOG_BYTES_MAX;
 }
 
@@ -133,10 +113,8 @@ bool link_is_open(const struct link *l)
     return l == &leader;
 }
 
-void link_close(struct link *l, bool flush, const char *reason)
+void link_close(struct link *, bool, const char *reason)
 {
-    (void)l;
-    (void)flush;
     fail_msg("%s", reason);
 }
 
@@ -152,28 +130,24 @@ uint64_t link_queued_bytes(const struct link *l)
 }
 
 /* This gateway has no router, which would call these. */
-struct status link_hub_listen(struct link_hub *hub, const char *address, uint16_t *port_out,
+struct status link_hub_listen(struct link_hub *, const char *address, uint16_t *port_out,
                               struct errmsg *msg)
 {
-    (void)hub;
     *port_out = 0;
     return status_fail(msg, STATUS_UNSUPPORTED, "the test cannot listen on %s", address);
 }
 
-void link_hub_unlisten(struct link_hub *hub)
+void link_hub_unlisten(struct link_hub *)
 {
-    (void)hub;
 }
 
-const char *link_address(const struct link *l)
+const char *link_address(const struct link *)
 {
-    (void)l;
     return "";
 }
 
-void link_own_host(const struct link *l, char out[LINK_HOST_BYTES])
+void link_own_host(const struct link *, char out[LINK_HOST_BYTES])
 {
-    (void)l;
     out[0] = '\0';
 }
 
@@ -211,12 +185,11 @@ static void call(struct upstream *u, struct upstream_request *r, struct bytes pa
     assert_true(status_is_ok(upstream_request_start(u, r, &m, &msg)));
 }
 
-static void a_backlog_of_requests_breaks_no_stream(void **state)
+static void a_backlog_of_requests_breaks_no_stream(void **)
 {
     static const uint8_t data[ITEM_DATA_MAX];
     struct upstream_request stream = {}, uploads[UPLOADS] = {};
     uv_loop_t loop;
-    (void)state;
     assert_int_equal(uv_loop_init(&loop), 0);
     struct upstream *u = connected(&loop);
     call(u, &stream, bytes_of(NULL, 0));
@@ -253,13 +226,12 @@ static void input_send(struct upstream_request *tunnels, unsigned n, unsigned co
     assert_non_null(tunnels[n].to);
 }
 
-static void input_waits_for_a_slow_link_and_namespaces_take_turns(void **state)
+static void input_waits_for_a_slow_link_and_namespaces_take_turns(void **)
 {
     enum { FLOOD = LINK_SEND_QUEUE_BYTES_MAX / ITEM_DATA_MAX + 1 };
     struct upstream_request tunnels[2] = {}, upload = {};
     uv_loop_t loop;
     struct errmsg msg;
-    (void)state;
     assert_int_equal(uv_loop_init(&loop), 0);
     struct upstream *u = connected(&loop);
     for (unsigned n = 0; n < 2; n++) {

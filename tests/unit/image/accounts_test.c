@@ -19,9 +19,8 @@ static struct bytes text(const char *s)
     return bytes_of(s, strlen(s));
 }
 
-static void each_form_of_user_is_resolved(void **state)
+static void each_form_of_user_is_resolved(void **)
 {
-    (void)state;
     static const struct {
         const char *user, *home;
         uint32_t uid, gid, other;
@@ -50,9 +49,8 @@ static void each_form_of_user_is_resolved(void **state)
     }
 }
 
-static void an_unknown_name_is_reported_with_its_file(void **state)
+static void an_unknown_name_is_reported_with_its_file(void **)
 {
-    (void)state;
     struct account a;
     struct errmsg msg;
     assert_int_equal(accounts_resolve("broken", text(passwd), text(group), &a, &msg).code,
@@ -63,9 +61,8 @@ static void an_unknown_name_is_reported_with_its_file(void **state)
     assert_non_null(strstr(msg.text, "/etc/group"));
 }
 
-static void groups_are_limited(void **state)
+static void groups_are_limited(void **)
 {
-    (void)state;
     struct buffer groups = {};
     struct account a;
     for (int count = 1; count <= IMAGE_RUN_LIST_MAX + 1; count++) {

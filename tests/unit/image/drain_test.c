@@ -53,15 +53,13 @@ static enum status_code drain_run(off_t packed_bytes)
     return s.code;
 }
 
-static void a_packed_file_leaves_a_placeholder(void **state)
+static void a_packed_file_leaves_a_placeholder(void **)
 {
-    (void)state;
     assert_int_equal(drain_run(1 << 20), STATUS_OK);
 }
 
-static void an_image_that_lacks_a_deleted_file_is_refused(void **state)
+static void an_image_that_lacks_a_deleted_file_is_refused(void **)
 {
-    (void)state;
     assert_int_equal(drain_run(0), STATUS_CONFLICT);
 }
 

@@ -77,11 +77,10 @@ static struct image_map fixed_cut(const uint8_t *data, size_t size)
     return m;
 }
 
-static void both_forms_cover_the_file_and_survive_their_lists(void **state)
+static void both_forms_cover_the_file_and_survive_their_lists(void **)
 {
     uint8_t *data = noise();
     const size_t sizes[] = {1, MIN, MAX, MAX + 1, 16 * MAX, NOISE_BYTES};
-    (void)state;
     for (size_t k = 0; k < sizeof sizes / sizeof sizes[0]; k++) {
         struct image_built b = cut(data, sizes[k]);
         digest_expect(data, sizes[k], &b.digest);
@@ -105,13 +104,12 @@ static void both_forms_cover_the_file_and_survive_their_lists(void **state)
     mem_free(data);
 }
 
-static void data_that_moves_by_blocks_keeps_its_chunks(void **state)
+static void data_that_moves_by_blocks_keeps_its_chunks(void **)
 {
     uint8_t *data = noise();
     struct image_built a = cut(data, NOISE_BYTES);
     struct image_built b = cut(data + 3 * 4096, NOISE_BYTES - 3 * 4096);
     uint32_t same = 0;
-    (void)state;
     while (same < b.content.count &&
            digest_compare(&a.content.chunks[a.content.count - 1 - same].digest,
                           &b.content.chunks[b.content.count - 1 - same].digest) == 0) {
@@ -124,7 +122,7 @@ static void data_that_moves_by_blocks_keeps_its_chunks(void **state)
     mem_free(data);
 }
 
-static void sizes_in_a_list_must_be_in_range_and_add_up(void **state)
+static void sizes_in_a_list_must_be_in_range_and_add_up(void **)
 {
     static const struct {
         uint64_t first, second;
@@ -135,7 +133,6 @@ static void sizes_in_a_list_must_be_in_range_and_add_up(void **state)
                 {MAX + 1, 0, STATUS_CORRUPT},
                 {MAX, 2, STATUS_CORRUPT},
                 {UINT32_MAX, MAX + 2, STATUS_CORRUPT}};
-    (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct image_chunk chunks[] = {{.size = rows[i].first}, {.size = rows[i].second}};
         struct image_map again;
@@ -145,12 +142,11 @@ static void sizes_in_a_list_must_be_in_range_and_add_up(void **state)
     }
 }
 
-static void an_image_has_at_most_a_million_chunks(void **state)
+static void an_image_has_at_most_a_million_chunks(void **)
 {
     static const uint8_t digests[IMAGE_CONTENT_LISTS_MAX * DIGEST_BYTES];
     struct image_lists l = {IMAGE_BYTES_MAX, IMAGE_CONTENT_CHUNKS_MAX,
                             bytes_of(digests, sizeof digests)};
-    (void)state;
     assert_int_equal(image_lists_check(&l, NULL).code, STATUS_OK);
     l.content_chunks++;
     assert_int_equal(image_lists_check(&l, NULL).code, STATUS_LIMIT);
@@ -161,9 +157,8 @@ static void an_image_has_at_most_a_million_chunks(void **state)
     assert_int_equal(image_lists_check(&l, NULL).code, STATUS_INVALID);
 }
 
-static void a_saved_image_is_hashed_only_if_its_lists_are_damaged(void **state)
+static void a_saved_image_is_hashed_only_if_its_lists_are_damaged(void **)
 {
-    (void)state;
     char folder[] = "/tmp/skep-saved.XXXXXX";
     uint8_t *data = noise();
     struct image_built b = cut(data, NOISE_BYTES), read = {.digest = b.digest};

@@ -127,9 +127,8 @@ static void fetch(struct fixture *f)
     image_sharing_offer(f->node, &f->layer.digest, &f->layer.content);
 }
 
-static struct status admit(void *data, uint64_t bytes, struct errmsg *msg)
+static struct status admit(void *, uint64_t, struct errmsg *)
 {
-    (void)data, (void)bytes, (void)msg;
     return status_ok();
 }
 

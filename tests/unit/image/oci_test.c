@@ -51,9 +51,8 @@ static struct oci_index index_of(struct arena *a, const char *entries)
     return index;
 }
 
-static void the_image_for_this_platform_is_taken(void **state)
+static void the_image_for_this_platform_is_taken(void **)
 {
-    (void)state;
     struct arena a = {};
     struct oci_index i =
         index_of(&a, ENTRY("1", "manifest.v1+json", PLATFORM("arm64", "v8")) "," ENTRY(
@@ -65,9 +64,8 @@ static void the_image_for_this_platform_is_taken(void **state)
     arena_close(&a);
 }
 
-static void entries_without_a_platform_are_all_taken(void **state)
+static void entries_without_a_platform_are_all_taken(void **)
 {
-    (void)state;
     struct arena a = {};
     struct oci_index i = index_of(
         &a, ENTRY("1", "manifest.v1+json", "") "," ENTRY("2", "manifest.v1+json", TAG("b")));
@@ -78,9 +76,8 @@ static void entries_without_a_platform_are_all_taken(void **state)
     arena_close(&a);
 }
 
-static void two_tags_of_an_image_are_one(void **state)
+static void two_tags_of_an_image_are_one(void **)
 {
-    (void)state;
     struct arena a = {};
     struct oci_index i = index_of(&a, ENTRY("1", "manifest.v1+json", TAG("1")) "," ENTRY(
                                           "1", "manifest.v1+json", TAG("latest")));
@@ -88,9 +85,8 @@ static void two_tags_of_an_image_are_one(void **state)
     arena_close(&a);
 }
 
-static void the_variant_for_most_processors_is_taken(void **state)
+static void the_variant_for_most_processors_is_taken(void **)
 {
-    (void)state;
     struct arena a = {};
     struct oci_index i = index_of(
         &a, ENTRY("3", "manifest.v1+json", PLATFORM("amd64", "v3")) "," ENTRY(
@@ -101,9 +97,8 @@ static void the_variant_for_most_processors_is_taken(void **state)
     arena_close(&a);
 }
 
-static void an_index_of_others_or_of_nothing_is_refused(void **state)
+static void an_index_of_others_or_of_nothing_is_refused(void **)
 {
-    (void)state;
     struct arena a = {};
     struct oci_index i;
     struct errmsg msg;
@@ -122,9 +117,8 @@ static void an_index_of_others_or_of_nothing_is_refused(void **state)
     arena_close(&a);
 }
 
-static void what_is_malformed_is_named(void **state)
+static void what_is_malformed_is_named(void **)
 {
-    (void)state;
     struct oci_index t;
     struct oci_manifest m;
     struct arena a = {};
@@ -159,9 +153,8 @@ static void what_is_malformed_is_named(void **state)
     arena_close(&a);
 }
 
-static void layers_keep_their_order_and_have_a_limit(void **state)
+static void layers_keep_their_order_and_have_a_limit(void **)
 {
-    (void)state;
     struct arena a = {};
     struct buffer json = {};
     struct oci_manifest m;
@@ -191,9 +184,8 @@ static void layers_keep_their_order_and_have_a_limit(void **state)
     arena_close(&a);
 }
 
-static void a_configuration_is_read(void **state)
+static void a_configuration_is_read(void **)
 {
-    (void)state;
     struct arena a = {};
     struct oci_config c;
     const char *json = "{\"architecture\": \"amd64\", \"os\": \"linux\", \"config\": {\"Env\": "
@@ -210,9 +202,8 @@ static void a_configuration_is_read(void **state)
     arena_close(&a);
 }
 
-static void another_architecture_is_refused(void **state)
+static void another_architecture_is_refused(void **)
 {
-    (void)state;
     struct arena a = {};
     struct oci_config c;
     struct errmsg msg;
@@ -223,9 +214,8 @@ static void another_architecture_is_refused(void **state)
     arena_close(&a);
 }
 
-static void a_docker_manifest_names_one_image(void **state)
+static void a_docker_manifest_names_one_image(void **)
 {
-    (void)state;
     struct arena a = {};
     struct docker_manifest m;
     struct errmsg msg;
@@ -243,9 +233,8 @@ static void a_docker_manifest_names_one_image(void **state)
     arena_close(&a);
 }
 
-static void too_much_json_is_refused(void **state)
+static void too_much_json_is_refused(void **)
 {
-    (void)state;
     struct arena a = {};
     struct oci_index t;
     struct buffer json = {};
@@ -263,9 +252,8 @@ static void too_much_json_is_refused(void **state)
     buffer_close(&json);
 }
 
-static void ports_and_signals_are_read(void **state)
+static void ports_and_signals_are_read(void **)
 {
-    (void)state;
     static const struct {
         const char *key, *value, *ignored;
         unsigned port, stop;
@@ -300,9 +288,8 @@ static void ports_and_signals_are_read(void **state)
     }
 }
 
-static void arm64_takes_its_lowest_variant(void **state)
+static void arm64_takes_its_lowest_variant(void **)
 {
-    (void)state;
     struct arena a = {};
     struct oci_index index;
     struct oci_config config;

@@ -38,23 +38,20 @@ static void expect(enum tool_kind kind, const char *text, bool failed, const cha
     free(said);
 }
 
-static void only_a_failure_shows_the_output(void **state)
+static void only_a_failure_shows_the_output(void **)
 {
-    (void)state;
     expect(TOOL_OF_USER, "warning: one\n\033[1mtwo\r\nthree\033[", false, "");
     expect(TOOL_OF_USER, "warning: one\ntwo\r\nthree", true, "warning: one\ntwo\r\nthree\n");
 }
 
-static void warnings_of_package_tools_are_shown_once(void **state)
+static void warnings_of_package_tools_are_shown_once(void **)
 {
-    (void)state;
     expect(TOOL_OF_SKEP, "warning: one\ntwo\n", false, "warning: one\n");
     expect(TOOL_OF_SKEP, "warning: one\ntwo\n", true, "warning: one\ntwo\n");
 }
 
-static void a_slow_tool_shows_its_earlier_and_later_output(void **state)
+static void a_slow_tool_shows_its_earlier_and_later_output(void **)
 {
-    (void)state;
     char *said = NULL;
     size_t size = 0;
     FILE *real = stderr;
@@ -76,18 +73,16 @@ static void a_slow_tool_shows_its_earlier_and_later_output(void **state)
     free(said);
 }
 
-static void verbose_shows_everything(void **state)
+static void verbose_shows_everything(void **)
 {
-    (void)state;
     tool_output_set_verbose(true);
     expect(TOOL_OF_USER, "one\ntwo", false, "one\ntwo\n");
     expect(TOOL_OF_SKEP, "warning: one\n", true, "warning: one\n");
     tool_output_set_verbose(false);
 }
 
-static void endless_output_keeps_its_end(void **state)
+static void endless_output_keeps_its_end(void **)
 {
-    (void)state;
     static char line[2 * TOOL_OUTPUT_LINE_BYTES_MAX + 1];
     memset(line, 'x', sizeof line - 1);
     const size_t fitting = TOOL_OUTPUT_BYTES_MAX / strlen(line) - 1;

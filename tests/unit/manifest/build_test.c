@@ -28,9 +28,8 @@ static bool loads(const char *keys)
         manifest_parse_all("f", bytes_of(text, strlen(text)), &arena, &loaded, &msg));
 }
 
-static void a_build_starts_from_the_image_or_the_default_base(void **state)
+static void a_build_starts_from_the_image_or_the_default_base(void **)
 {
-    (void)state;
     static const char *const rows[][2] = {
         {"image: i", ""},
         {"packages: {debian: [jq]}", ""},
@@ -47,9 +46,8 @@ static void a_build_starts_from_the_image_or_the_default_base(void **state)
     }
 }
 
-static void lines_are_kept_but_do_not_change_the_revision(void **state)
+static void lines_are_kept_but_do_not_change_the_revision(void **)
 {
-    (void)state;
     struct digest first, second;
     assert_true(loads(STEPS "  - make\n  - entrypoint: []"));
     assert_true(status_is_ok(manifest_revision(loaded.specs, &first)));
@@ -69,9 +67,8 @@ static struct digest revision_with(const char *volume)
     return revision;
 }
 
-static void a_steps_volume_is_writable_unless_it_says_otherwise(void **state)
+static void a_steps_volume_is_writable_unless_it_says_otherwise(void **)
 {
-    (void)state;
     const struct digest plain = revision_with("v"), mapped = revision_with("{shared: v}"),
                         writes = revision_with("{shared: v, write: yes}");
     assert_memory_equal(&plain, &mapped, sizeof plain);
@@ -82,9 +79,8 @@ static void a_steps_volume_is_writable_unless_it_says_otherwise(void **state)
     assert_string_equal(loaded.specs->build_steps->read_only->text, "/z");
 }
 
-static void an_error_names_its_line_and_key(void **state)
+static void an_error_names_its_line_and_key(void **)
 {
-    (void)state;
     static const char *const rows[][2] = {
         {"image: skep:alpine", "f:3: image: Skep's base images are"},
         {"image: ./../Dockerfile", "f:3: image: must be a file inside"},
@@ -118,9 +114,8 @@ static void an_error_names_its_line_and_key(void **state)
     }
 }
 
-static void steps_are_limited(void **state)
+static void steps_are_limited(void **)
 {
-    (void)state;
     char keys[512] = STEPS;
     for (size_t count = 1; count <= MANIFEST_STEPS_MAX + 1; count++) {
         (void)snprintf(keys + strlen(keys), sizeof keys - strlen(keys), "  - a\n");
@@ -128,9 +123,8 @@ static void steps_are_limited(void **state)
     }
 }
 
-static int arena_free(void **state)
+static int arena_free(void **)
 {
-    (void)state;
     arena_close(&arena);
     return 0;
 }

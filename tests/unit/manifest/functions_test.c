@@ -43,9 +43,8 @@ static void expect_same(const struct function_spec *spec, const char *alone)
     assert_memory_equal(&x, &y, sizeof x);
 }
 
-static void each_function_equals_its_manifest_written_out(void **state)
+static void each_function_equals_its_manifest_written_out(void **)
 {
-    (void)state;
     const struct manifest_functions m = parsed(several);
     assert_true(m.several);
     assert_int_equal(m.count, 4);
@@ -61,18 +60,16 @@ static void each_function_equals_its_manifest_written_out(void **state)
                              "batch: {max: 8, wait: 0ms}, scaling: {concurrency: 15}}");
 }
 
-static void another_runtime_inherits_no_key_of_the_first(void **state)
+static void another_runtime_inherits_no_key_of_the_first(void **)
 {
-    (void)state;
     const struct manifest_functions m =
         parsed("{runtime: python, arguments: named, timeout: 5s, "
                "functions: {native: {runtime: c, handler: ./run}}}");
     expect_same(&m.specs[0], "{name: native, runtime: c, handler: ./run, timeout: 5s}");
 }
 
-static void the_number_of_functions_is_bounded(void **state)
+static void the_number_of_functions_is_bounded(void **)
 {
-    (void)state;
     struct buffer text = {};
     struct manifest_functions m;
     struct errmsg msg = {""};
@@ -88,9 +85,8 @@ static void the_number_of_functions_is_bounded(void **state)
     buffer_close(&text);
 }
 
-static void out_of_memory_anywhere_is_reported(void **state)
+static void out_of_memory_anywhere_is_reported(void **)
 {
-    (void)state;
     for (unsigned delay = 0, delivered = 1; delivered > 0; delay++) {
         struct manifest_functions m;
         struct errmsg msg = {""};
@@ -103,9 +99,8 @@ static void out_of_memory_anywhere_is_reported(void **state)
     }
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     arena_close(&arena);
     return 0;
 }

@@ -51,16 +51,14 @@ static struct function_spec parsed(const char *text)
     return m;
 }
 
-static void a_handler_may_have_dots(void **state)
+static void a_handler_may_have_dots(void **)
 {
-    (void)state;
     struct function_spec m = parsed("name: f\nruntime: python\nhandler: f.py:Model.predict\n");
     assert_string_equal(m.handler, "f.py:Model.predict");
 }
 
-static void every_key_is_read(void **state)
+static void every_key_is_read(void **)
 {
-    (void)state;
     struct function_spec m = parsed(whole);
     assert_string_equal(m.name, "thumbnail");
     assert_string_equal(m.runtime, "python");
@@ -80,9 +78,8 @@ static void every_key_is_read(void **state)
     arena_close(&arena);
 }
 
-static void pairs_are_sorted_by_key(void **state)
+static void pairs_are_sorted_by_key(void **)
 {
-    (void)state;
     struct function_spec m = parsed(whole);
     assert_int_equal(m.env_count, 2);
     assert_string_equal(m.env[0].key, "ALPHA");
@@ -101,9 +98,8 @@ static void pairs_are_sorted_by_key(void **state)
     arena_close(&arena);
 }
 
-static void defaults_fill_a_short_manifest(void **state)
+static void defaults_fill_a_short_manifest(void **)
 {
-    (void)state;
     struct function_spec m = parsed("name: f\nruntime: c\nhandler: ./f\n");
     assert_string_equal(m.runtime, "c");
     assert_int_equal(m.cpu_millis, MANIFEST_CPU_MILLIS_DEFAULT);
@@ -121,9 +117,8 @@ static void defaults_fill_a_short_manifest(void **state)
     arena_close(&arena);
 }
 
-static void durable_work_has_its_keys(void **state)
+static void durable_work_has_its_keys(void **)
 {
-    (void)state;
     struct function_spec m = parsed(whole);
     assert_int_equal(m.retries_max, 5);
     assert_int_equal(m.retry_backoff_ms, 200);
@@ -148,9 +143,8 @@ static void durable_work_has_its_keys(void **state)
 
 #define SMALL "name: f\nruntime: c\nhandler: f\n"
 
-static void what_generators_write_is_read(void **state)
+static void what_generators_write_is_read(void **)
 {
-    (void)state;
     struct function_spec m =
         parsed(SMALL "image: null\nenv:\nschedules: []\ntimeout: ~\nscaling: {min: , max: 7}\n"
                      "network: {egress: off}\nsnapshot: false\nisolation: \"cell\"\n");
@@ -176,9 +170,8 @@ static void what_generators_write_is_read(void **state)
     arena_close(&arena);
 }
 
-static void a_schedule_has_a_zone_and_an_overlap(void **state)
+static void a_schedule_has_a_zone_and_an_overlap(void **)
 {
-    (void)state;
     struct function_spec m =
         parsed(SMALL "schedules:\n"
                      "  - {name: a, cron: '0 9 * * mon-fri', timezone: Europe/Berlin}\n"
@@ -191,13 +184,12 @@ static void a_schedule_has_a_zone_and_an_overlap(void **state)
     arena_close(&arena);
 }
 
-static void slow_rates_are_kept_exactly(void **state)
+static void slow_rates_are_kept_exactly(void **)
 {
     static const struct {
         const char *text;
         uint64_t nano;
     } rates[] = {{"7/h", 1944444}, {"5/h", 1388889}, {"1/d", 11574}, {"100/m", 1666000000}};
-    (void)state;
     for (size_t i = 0; i < sizeof rates / sizeof rates[0]; i++) {
         char text[128];
         (void)snprintf(text, sizeof text, "name: f\nruntime: c\nhandler: f\nlimits: {rate: %s}\n",
@@ -208,9 +200,8 @@ static void slow_rates_are_kept_exactly(void **state)
     }
 }
 
-static void durable_work_has_its_defaults(void **state)
+static void durable_work_has_its_defaults(void **)
 {
-    (void)state;
     struct function_spec m = parsed("name: f\nruntime: c\nhandler: f\n");
     assert_int_equal(m.retries_max, 2);
     assert_int_equal(m.retry_backoff_ms, 1000);
@@ -227,9 +218,8 @@ static void durable_work_has_its_defaults(void **state)
     arena_close(&arena);
 }
 
-static void a_rate_without_a_burst_allows_a_second_at_once(void **state)
+static void a_rate_without_a_burst_allows_a_second_at_once(void **)
 {
-    (void)state;
     struct function_spec m = parsed("name: f\nruntime: c\nhandler: f\nlimits: {rate: 12.5/s}\n");
     assert_int_equal(m.rate_burst, 13);
     arena_close(&arena);
@@ -238,17 +228,15 @@ static void a_rate_without_a_burst_allows_a_second_at_once(void **state)
     arena_close(&arena);
 }
 
-static void a_long_backoff_raises_the_default_cap(void **state)
+static void a_long_backoff_raises_the_default_cap(void **)
 {
-    (void)state;
     struct function_spec m = parsed("name: f\nruntime: c\nhandler: f\nretries: {backoff: 5m}\n");
     assert_int_equal(m.retry_cap_ms, 300000);
     arena_close(&arena);
 }
 
-static void schedules_from_a_peer_are_checked(void **state)
+static void schedules_from_a_peer_are_checked(void **)
 {
-    (void)state;
     char key[MANIFEST_KEY_BYTES];
     struct errmsg msg = {""};
     struct function_spec m = parsed(whole);
@@ -262,9 +250,8 @@ static void schedules_from_a_peer_are_checked(void **state)
     arena_close(&arena);
 }
 
-static void a_command_needs_no_runtime(void **state)
+static void a_command_needs_no_runtime(void **)
 {
-    (void)state;
     struct function_spec m = parsed("name: f\ncommand: [./thumb, \"\", --fast]\n");
     assert_string_equal(m.runtime, "command");
     assert_string_equal(m.handler, "");
@@ -275,9 +262,8 @@ static void a_command_needs_no_runtime(void **state)
     arena_close(&arena);
 }
 
-static void a_server_has_commands_for_its_snapshot(void **state)
+static void a_server_has_commands_for_its_snapshot(void **)
 {
-    (void)state;
     const struct function_spec m = parsed("name: f\nserver: [./engine]\nsnapshot: memory\n"
                                           "before_snapshot: [./sleep, $PORT]\n"
                                           "after_restore: [./wake]\n");
@@ -288,9 +274,8 @@ static void a_server_has_commands_for_its_snapshot(void **state)
     arena_close(&arena);
 }
 
-static void a_server_is_a_web_function(void **state)
+static void a_server_is_a_web_function(void **)
 {
-    (void)state;
     struct function_spec m = parsed("name: f\nserver: [node, app.js]\nsnapshot: memory\n");
     assert_string_equal(m.runtime, "server");
     assert_true(m.web && m.server_count == 2);
@@ -303,9 +288,8 @@ static void a_server_is_a_web_function(void **state)
     arena_close(&arena);
 }
 
-static void an_image_without_a_program_is_a_job(void **state)
+static void an_image_without_a_program_is_a_job(void **)
 {
-    (void)state;
     struct function_spec m = parsed("name: f\nimage: report\n");
     assert_string_equal(m.runtime, "command");
     assert_true(m.command_count == 0 && spec_runs_entrypoint(&m));
@@ -317,9 +301,8 @@ static void an_image_without_a_program_is_a_job(void **state)
 }
 
 /* The leader describes functions by a few keys, as in the query for offers. */
-static void a_spec_without_a_runtime_runs_no_entry_point(void **state)
+static void a_spec_without_a_runtime_runs_no_entry_point(void **)
 {
-    (void)state;
     const struct function_spec specs[] = {
         {.isolation = "gvisor"}, {.web = true}, {.image = "report", .sizes_omitted = SIZE_ROOT}};
     for (size_t i = 0; i < sizeof specs / sizeof specs[0]; i++) {
@@ -329,9 +312,8 @@ static void a_spec_without_a_runtime_runs_no_entry_point(void **state)
     }
 }
 
-static void a_context_has_one_spelling(void **state)
+static void a_context_has_one_spelling(void **)
 {
-    (void)state;
     const char *const rows[][2] = {{"./api/", "api"}, {"a//./b/.", "a/b"}, {"./", "."}};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         char text[128];
@@ -342,9 +324,8 @@ static void a_context_has_one_spelling(void **state)
     arena_close(&arena);
 }
 
-static void bounds_themselves_are_allowed(void **state)
+static void bounds_themselves_are_allowed(void **)
 {
-    (void)state;
     (void)parsed(
         "name: f\nruntime: c\nhandler: f\nresources: {cpu: 10m, memory: 4Mi, tmp: 64Ki, processes: "
         "1}\n"
@@ -357,9 +338,8 @@ static void bounds_themselves_are_allowed(void **state)
     arena_close(&arena);
 }
 
-static void isolation_is_cell_or_gvisor(void **state)
+static void isolation_is_cell_or_gvisor(void **)
 {
-    (void)state;
     struct function_spec m = parsed("name: f\nruntime: c\nhandler: f\n");
     assert_string_equal(m.isolation, "");
     arena_close(&arena);
@@ -375,9 +355,8 @@ static void isolation_is_cell_or_gvisor(void **state)
 }
 
 /* A revision of before gVisor keeps its digest; one under gVisor is another. */
-static void isolation_shows_in_the_encoding_only_where_it_is_gvisor(void **state)
+static void isolation_shows_in_the_encoding_only_where_it_is_gvisor(void **)
 {
-    (void)state;
     struct function_spec m = parsed("name: f\nruntime: c\nhandler: f\n");
     struct buffer text = {};
     assert_true(status_is_ok(function_spec_encode(&m, &text)));
@@ -389,9 +368,8 @@ static void isolation_shows_in_the_encoding_only_where_it_is_gvisor(void **state
     arena_close(&arena);
 }
 
-static void a_snapshot_is_none_or_memory(void **state)
+static void a_snapshot_is_none_or_memory(void **)
 {
-    (void)state;
     struct function_spec m = parsed("name: f\nruntime: c\nhandler: f\n");
     assert_string_equal(m.snapshot, "");
     arena_close(&arena);
@@ -409,9 +387,8 @@ static void a_snapshot_is_none_or_memory(void **state)
 }
 
 /* What must not be kept, and what has nothing to keep. */
-static void a_memory_snapshot_goes_with_neither_phi_nor_command(void **state)
+static void a_memory_snapshot_goes_with_neither_phi_nor_command(void **)
 {
-    (void)state;
     static const struct {
         const char *text, *says;
     } cases[] = {
@@ -426,9 +403,8 @@ static void a_memory_snapshot_goes_with_neither_phi_nor_command(void **state)
     }
 }
 
-static void a_buffer_is_loaded(void **state)
+static void a_buffer_is_loaded(void **)
 {
-    (void)state;
     struct function_spec m;
     struct errmsg msg = {""};
     struct status s = parse("name: f\nruntime: c\nhandler: f\nscaling: {buffer: 1}\n", &m, &msg);
@@ -439,9 +415,8 @@ static void a_buffer_is_loaded(void **state)
 #define SECRETS_MANIFEST(secrets)                                                                  \
     "name: f\nruntime: c\nhandler: f\nenv: {A: b}\nsecrets: " secrets "\n"
 
-static void secrets_are_files_or_variables(void **state)
+static void secrets_are_files_or_variables(void **)
 {
-    (void)state;
     struct function_spec m =
         parsed(SECRETS_MANIFEST("[db, {name: tls, version: 3}, {name: db, env: URL}]"));
     assert_int_equal(m.secrets_count, 3);
@@ -453,9 +428,8 @@ static void secrets_are_files_or_variables(void **state)
     arena_close(&arena);
 }
 
-static void wrong_secrets_are_named(void **state)
+static void wrong_secrets_are_named(void **)
 {
-    (void)state;
     static const char *const rows[][2] = {
         {SECRETS_MANIFEST("[DB]"), "secrets[0].name: the secret's name"},
         {SECRETS_MANIFEST("[[db]]"), "secrets[0]: must be a mapping"},
@@ -482,9 +456,8 @@ static void wrong_secrets_are_named(void **state)
     }
 }
 
-static void some_variables_sound_like_secrets(void **state)
+static void some_variables_sound_like_secrets(void **)
 {
-    (void)state;
     assert_true(variable_sounds_secret("PASSWORD"));
     assert_true(variable_sounds_secret("github_token"));
     assert_true(variable_sounds_secret("AWS_SECRET_ACCESS_KEY"));
@@ -495,9 +468,8 @@ static void some_variables_sound_like_secrets(void **state)
 
 #define GPU_MANIFEST(gpu) "name: f\nruntime: c\nhandler: f\nresources: {gpu: " gpu "}\n"
 
-static void a_gpu_changes_the_defaults_but_no_explicit_value(void **state)
+static void a_gpu_changes_the_defaults_but_no_explicit_value(void **)
 {
-    (void)state;
     static const char text[] =
         "command: [f]\nresources: {gpu: {count: 1}}\nfunctions:\n"
         "  plain: {}\n"
@@ -528,9 +500,8 @@ static void a_gpu_changes_the_defaults_but_no_explicit_value(void **state)
     arena_close(&arena);
 }
 
-static void only_a_sandbox_section_opens_a_function_to_invokers(void **state)
+static void only_a_sandbox_section_opens_a_function_to_invokers(void **)
 {
-    (void)state;
     assert_int_equal(parsed("name: f\ncommand: [f]\n").sandbox_max, 0);
     const struct function_spec own =
         parsed("name: f\ncommand: [f]\nsandbox: {max: 50, invokers: false}\n");
@@ -545,9 +516,8 @@ static void only_a_sandbox_section_opens_a_function_to_invokers(void **state)
     arena_close(&arena);
 }
 
-static void gpus_are_asked_for_by_model_memory_and_count(void **state)
+static void gpus_are_asked_for_by_model_memory_and_count(void **)
 {
-    (void)state;
     struct function_spec m = parsed(GPU_MANIFEST("{model: H100, memory: 40Gi, count: 2}"));
     assert_int_equal(m.gpu_count, 2);
     assert_string_equal(m.gpu_model, "H100");
@@ -567,9 +537,8 @@ static void gpus_are_asked_for_by_model_memory_and_count(void **state)
 
 #define SCALING_MANIFEST(keys) "name: f\nruntime: c\nhandler: f\nscaling: " keys "\n"
 
-static void idle_is_auto_unless_it_names_a_time(void **state)
+static void idle_is_auto_unless_it_names_a_time(void **)
 {
-    (void)state;
     assert_true(parsed(SCALING_MANIFEST("{min: 1}")).idle_auto);
     assert_false(parsed(SCALING_MANIFEST("{idle: 60s}")).idle_auto);
     struct function_spec m = parsed(SCALING_MANIFEST("{idle: auto, warm: high}"));
@@ -585,9 +554,8 @@ static void idle_is_auto_unless_it_names_a_time(void **state)
     arena_close(&arena);
 }
 
-static void a_share_is_written_like_a_cpu_share(void **state)
+static void a_share_is_written_like_a_cpu_share(void **)
 {
-    (void)state;
     static const struct {
         const char *text;
         uint32_t millis;
@@ -603,9 +571,8 @@ static void a_share_is_written_like_a_cpu_share(void **state)
     }
 }
 
-static void wrong_gpus_are_refused_by_their_key(void **state)
+static void wrong_gpus_are_refused_by_their_key(void **)
 {
-    (void)state;
     static const char *const rows[][2] = {
         {GPU_MANIFEST("{count: 0}"), "resources.gpu.count"},
         {GPU_MANIFEST("{count: 65}"), "resources.gpu.count"},
@@ -626,9 +593,8 @@ static void wrong_gpus_are_refused_by_their_key(void **state)
     }
 }
 
-static void a_missing_file_is_not_found(void **state)
+static void a_missing_file_is_not_found(void **)
 {
-    (void)state;
     struct manifest_functions m;
     struct errmsg msg = {""};
     assert_int_equal(manifest_load("/nonexistent/skep.yaml", &arena, &m, &msg).code,
@@ -636,14 +602,13 @@ static void a_missing_file_is_not_found(void **state)
     assert_string_equal(msg.text, "/nonexistent/skep.yaml: No such file or directory");
 }
 
-static void a_fifo_is_refused_without_waiting(void **state)
+static void a_fifo_is_refused_without_waiting(void **)
 {
     struct folder f;
     char path[PATH_BYTES];
     char expected[PATH_BYTES + 64];
     struct manifest_functions m;
     struct errmsg msg = {""};
-    (void)state;
     folder_open(&f);
     assert_int_equal(mkfifo(folder_path(&f, "skep.yaml", path), 0600), 0);
     assert_int_equal(manifest_load(path, &arena, &m, &msg).code, STATUS_INVALID);
@@ -652,7 +617,7 @@ static void a_fifo_is_refused_without_waiting(void **state)
     folder_close(&f);
 }
 
-static void a_file_over_the_limit_is_refused(void **state)
+static void a_file_over_the_limit_is_refused(void **)
 {
     enum { BYTES = (256 << 10) + 1 };
     struct folder f;
@@ -660,7 +625,6 @@ static void a_file_over_the_limit_is_refused(void **state)
     char expected[PATH_BYTES + 64];
     struct manifest_functions m;
     struct errmsg msg = {""};
-    (void)state;
     char *text = malloc(BYTES);
     assert_non_null(text);
     memset(text, '#', BYTES);
@@ -678,9 +642,8 @@ static void a_file_over_the_limit_is_refused(void **state)
     folder_close(&f);
 }
 
-static void out_of_memory_anywhere_is_reported_and_leaks_nothing(void **state)
+static void out_of_memory_anywhere_is_reported_and_leaks_nothing(void **)
 {
-    (void)state;
     unsigned delivered = 1;
     for (unsigned delay = 0; delivered > 0; delay++) {
         struct function_spec m;
@@ -720,9 +683,8 @@ static bool encodings_equal(const char *a, const char *b)
     return equal;
 }
 
-static void gpus_change_the_encoding(void **state)
+static void gpus_change_the_encoding(void **)
 {
-    (void)state;
     static const char *const rows[] = {
         "name: f\nruntime: c\nhandler: f\n", GPU_MANIFEST("{count: 1}"), GPU_MANIFEST("{count: 2}"),
         GPU_MANIFEST("{model: H100}"), GPU_MANIFEST("{memory: 1Gi}")};
@@ -733,9 +695,8 @@ static void gpus_change_the_encoding(void **state)
     }
 }
 
-static void placement_shows_in_the_encoding_where_it_asks_for_something(void **state)
+static void placement_shows_in_the_encoding_where_it_asks_for_something(void **)
 {
-    (void)state;
     static const char *const rows[] = {
         PLACED("{}"),
         PLACED("{require: {a: b}}"),
@@ -756,9 +717,8 @@ static void placement_shows_in_the_encoding_where_it_asks_for_something(void **s
         encodings_equal(PLACED("{anti_affinity: [a, b]}"), PLACED("{anti_affinity: [b, a]}")));
 }
 
-static void the_encoding_ignores_order_and_spelling(void **state)
+static void the_encoding_ignores_order_and_spelling(void **)
 {
-    (void)state;
     struct buffer a = {};
     struct buffer b = {};
     encoding_of("name: f\nruntime: c\nhandler: f\nresources: {cpu: 1500m, memory: 1Gi}\nenv: {A: "
@@ -772,7 +732,7 @@ static void the_encoding_ignores_order_and_spelling(void **state)
     buffer_close(&b);
 }
 
-static void different_manifests_have_different_encodings(void **state)
+static void different_manifests_have_different_encodings(void **)
 {
     static const char *const texts[] = {
         "name: f\nruntime: c\nhandler: f\n",
@@ -793,7 +753,6 @@ static void different_manifests_have_different_encodings(void **state)
     };
     enum { COUNT = sizeof texts / sizeof texts[0] };
     struct buffer out[COUNT] = {};
-    (void)state;
     for (size_t i = 0; i < COUNT; i++) {
         encoding_of(texts[i], &out[i]);
         for (size_t k = 0; k < i; k++) {
@@ -806,11 +765,10 @@ static void different_manifests_have_different_encodings(void **state)
     }
 }
 
-static void a_manifest_from_a_peer_is_checked_without_yaml(void **state)
+static void a_manifest_from_a_peer_is_checked_without_yaml(void **)
 {
     char key[MANIFEST_KEY_BYTES];
     struct errmsg msg = {""};
-    (void)state;
     struct function_spec m = parsed("name: f\nruntime: c\nhandler: f\n");
     assert_true(status_is_ok(manifest_check(&m, MANIFEST_NEW, key, &msg)));
     m.cpu_millis = 0;
@@ -820,11 +778,10 @@ static void a_manifest_from_a_peer_is_checked_without_yaml(void **state)
     arena_close(&arena);
 }
 
-static void a_pair_is_put_once(void **state)
+static void a_pair_is_put_once(void **)
 {
     struct text_pair *pairs = NULL;
     size_t count = 0;
-    (void)state;
     assert_true(status_is_ok(text_pairs_put(&pairs, &count, "b", "1")));
     assert_true(status_is_ok(text_pairs_put(&pairs, &count, "a", "2")));
     assert_int_equal(text_pairs_put(&pairs, &count, "b", "3").code, STATUS_EXISTS);
@@ -844,9 +801,8 @@ static void a_name_may_have_a_namespace(void **state)
     assert_false(encodings_equal(NAMED("a/f", "g"), NAMED("f", "g")));
 }
 
-static void a_move_takes_the_anti_affinity_along(void **state)
+static void a_move_takes_the_anti_affinity_along(void **)
 {
-    (void)state;
     struct function_spec m = parsed(NAMED("f", "default/g"));
     assert_true(status_is_ok(manifest_move(&m, "shop", &arena, NULL)));
     assert_string_equal(m.name, "shop/f");
@@ -856,9 +812,8 @@ static void a_move_takes_the_anti_affinity_along(void **state)
     arena_close(&arena);
 }
 
-static int arena_free(void **state)
+static int arena_free(void **)
 {
-    (void)state;
     arena_close(&arena);
     return 0;
 }

@@ -22,9 +22,8 @@ static void steps_are(const char *manifest, const char *expected, bool hold)
     arena_close(&a);
 }
 
-static void the_section_asks_for_a_release_even_without_keys(void **state)
+static void the_section_asks_for_a_release_even_without_keys(void **)
 {
-    (void)state;
     steps_are(HEAD, "", false);
     steps_are(HEAD "release: {}\n", "10%,50%", false);
     steps_are(HEAD "release: {hold: yes}\n", "10%,50%", true);
@@ -32,9 +31,8 @@ static void the_section_asks_for_a_release_even_without_keys(void **state)
     steps_are(HEAD "release: {steps: [10%, 50%, 100%]}\n", "10%,50%", false);
 }
 
-static void a_step_is_a_percentage(void **state)
+static void a_step_is_a_percentage(void **)
 {
-    (void)state;
     static const char *const wrong[] = {"", "%", "10", "0.1", "-1%", "0.05%", "101%", "10%%", "x%"};
     for (size_t k = 0; k < sizeof wrong / sizeof wrong[0]; k++) {
         uint32_t weight;
@@ -42,9 +40,8 @@ static void a_step_is_a_percentage(void **state)
     }
 }
 
-static void the_section_is_cut_from_the_text(void **state)
+static void the_section_is_cut_from_the_text(void **)
 {
-    (void)state;
     static const char *const cases[][2] = {
         {HEAD, HEAD},
         {HEAD "release: {}", HEAD},

@@ -23,9 +23,8 @@ static struct status parse(const char *keys, struct arena *a, struct manifest_fu
     return manifest_parse_all("f", bytes_of(text, strlen(text)), a, m, msg);
 }
 
-static void defaults_apply_only_to_new_revisions(void **state)
+static void defaults_apply_only_to_new_revisions(void **)
 {
-    (void)state;
     static const struct {
         const char *keys;
         bool needs, wants, as_built;
@@ -60,9 +59,8 @@ static void defaults_apply_only_to_new_revisions(void **state)
     }
 }
 
-static void a_writable_root_needs_an_image(void **state)
+static void a_writable_root_needs_an_image(void **)
 {
-    (void)state;
     struct arena a = {};
     struct manifest_functions m;
     struct errmsg msg = {.text = ""};

@@ -55,9 +55,8 @@ static void expect_changes(struct function_spec before, struct function_spec aft
     assert_string_equal(text, expected);
 }
 
-static void each_changed_key_has_its_old_and_new_value(void **state)
+static void each_changed_key_has_its_old_and_new_value(void **)
 {
-    (void)state;
     static const char *const rows[][3] = {
         {"", "timeout: 5m\nstop_grace: 2s\nsnapshot: off", ""},
         {"", "code: /opt/code", "code.path: /app -> /opt/code;"},
@@ -80,9 +79,8 @@ static void each_changed_key_has_its_old_and_new_value(void **state)
     }
 }
 
-static void other_chunks_or_another_order_are_other_code(void **state)
+static void other_chunks_or_another_order_are_other_code(void **)
 {
-    (void)state;
     static const struct digest chunks[] = {{{1}}, {{2}}, {{1}}};
     struct function_spec before = spec_of(""), after = before;
     before.chunks = bytes_of(chunks, 2 * DIGEST_BYTES);
@@ -92,9 +90,8 @@ static void other_chunks_or_another_order_are_other_code(void **state)
     expect_changes(before, after, "code: ? -> ?;");
 }
 
-static void sensitive_values_are_in_no_setting(void **state)
+static void sensitive_values_are_in_no_setting(void **)
 {
-    (void)state;
     struct manifest_setting *s;
     struct function_spec spec =
         spec_of("env: {A: hush}\nschedules: [{name: a, cron: '@daily', payload: hush}]");
@@ -129,9 +126,8 @@ static unsigned confirmed(const char *stored, const char *guess, const char *sec
     return count;
 }
 
-static void a_digest_is_only_confirmed_and_only_at_the_first_guess(void **state)
+static void a_digest_is_only_confirmed_and_only_at_the_first_guess(void **)
 {
-    (void)state;
     const char *stored = "env: {A: x, AB: y}\nschedules: [{name: a, cron: '@daily', payload: z}]";
     assert_int_equal(confirmed(stored, "", ""), 0);
     assert_int_equal(confirmed(stored, stored, ""), 3);
@@ -139,9 +135,8 @@ static void a_digest_is_only_confirmed_and_only_at_the_first_guess(void **state)
     assert_int_equal(confirmed(stored, "env: {A: y}", "env: {A: x}"), 0);
 }
 
-static void out_of_memory_is_reported(void **state)
+static void out_of_memory_is_reported(void **)
 {
-    (void)state;
     const struct function_spec spec = spec_of("env: {A: x}\nsecrets: [a]");
     for (unsigned delay = 0, delivered = 1; delivered > 0; delay++) {
         struct arena a = {};
@@ -196,15 +191,13 @@ static void every_row_is_complete(const struct manifest_key *keys)
     }
 }
 
-static void the_table_is_well_formed(void **state)
+static void the_table_is_well_formed(void **)
 {
-    (void)state;
     every_row_is_complete(manifest_keys);
 }
 
-static int arena_free(void **state)
+static int arena_free(void **)
 {
-    (void)state;
     arena_close(&arena);
     return 0;
 }

@@ -42,9 +42,8 @@ static struct node_size gpu_node(double part)
     return (struct node_size){.memory_bytes = 512 * GIB, .cpu_millis = 64000, .gpu_part = part};
 }
 
-static void an_omitted_size_is_a_request_with_a_higher_limit(void **state)
+static void an_omitted_size_is_a_request_with_a_higher_limit(void **)
 {
-    (void)state;
     const struct function_spec s = deployed("");
     assert_int_equal(s.memory_bytes, 256 * MIB);
     assert_int_equal(s.cpu_millis, 500);
@@ -57,9 +56,8 @@ static void an_omitted_size_is_a_request_with_a_higher_limit(void **state)
     assert_int_equal(spec_tmp_bytes_on(&s, node_of(2 * GIB)), GIB / 2);
 }
 
-static void a_stated_size_keeps_its_meaning(void **state)
+static void a_stated_size_keeps_its_meaning(void **)
 {
-    (void)state;
     struct function_spec s = deployed(
         "resources: {cpu: 500m, memory: 256Mi, tmp: 1Mi, processes: 64}\nstartup_timeout: 1m");
     assert_int_equal(spec_memory_limit(&s), 256 * MIB);
@@ -75,9 +73,8 @@ static void a_stated_size_keeps_its_meaning(void **state)
     assert_int_equal(deployed("resources: {gpu: {count: 1}}").processes_max, 4096);
 }
 
-static void auto_is_the_default_limit_for_a_stated_request(void **state)
+static void auto_is_the_default_limit_for_a_stated_request(void **)
 {
-    (void)state;
     struct function_spec s =
         deployed("resources: {cpu: [2, auto], memory: [512Mi, auto], gpu: {count: 1}}");
     assert_true(s.cpu_millis == 2000 && spec_cpu_limit(&s) == 0 && s.memory_bytes == 512 * MIB);
@@ -92,18 +89,16 @@ static void auto_is_the_default_limit_for_a_stated_request(void **state)
     assert_int_equal(spec_memory_limit_on(&s, node_of(10 * GIB)), 10 * GIB);
 }
 
-static void packages_and_images_may_run_programs_from_tmp(void **state)
+static void packages_and_images_may_run_programs_from_tmp(void **)
 {
-    (void)state;
     assert_false(deployed("").tmp_exec);
     assert_true(deployed("image: base").tmp_exec);
     assert_true(deployed("packages: {npm: [sharp]}").tmp_exec);
     assert_false(deployed("image: base\nresources: {tmp_exec: no}").tmp_exec);
 }
 
-static void a_quota_makes_request_and_limit_equal(void **state)
+static void a_quota_makes_request_and_limit_equal(void **)
 {
-    (void)state;
     struct function_spec s = deployed("");
     assert_int_equal(spec_sizes_fix(&s, SIZE_MEMORY), SIZE_MEMORY);
     assert_int_equal(spec_memory_limit_on(&s, node_of(64 * GIB)), 256 * MIB);
@@ -116,9 +111,8 @@ static void a_quota_makes_request_and_limit_equal(void **state)
     assert_int_equal(s.cpu_millis, 3000);
 }
 
-static void a_step_sees_the_cpus_for_which_it_has_memory(void **state)
+static void a_step_sees_the_cpus_for_which_it_has_memory(void **)
 {
-    (void)state;
     const struct node_size small = {.memory_bytes = 512 * MIB, .cpu_millis = 8000};
     struct function_spec s = deployed("");
     assert_int_equal(spec_cpu_seen_on(&s, gpu_node(0)), 500);
@@ -131,9 +125,8 @@ static void a_step_sees_the_cpus_for_which_it_has_memory(void **state)
     assert_int_equal(spec_cpu_seen_on(&s, gpu_node(0)), 500);
 }
 
-static void omitted_sizes_follow_the_gpus(void **state)
+static void omitted_sizes_follow_the_gpus(void **)
 {
-    (void)state;
     const struct function_spec s = deployed("resources: {gpu: {count: 2}}");
     assert_true(s.memory_bytes == 4 * GIB && s.cpu_millis == 500);
     assert_int_equal(spec_memory_limit_on(&s, gpu_node(0.25)), 128 * GIB);
@@ -144,9 +137,8 @@ static void omitted_sizes_follow_the_gpus(void **state)
     assert_int_equal(spec_cpu_seen_on(&s, gpu_node(0.001)), 500);
 }
 
-static void stated_sizes_quotas_and_stored_revisions_do_not_follow_the_gpus(void **state)
+static void stated_sizes_quotas_and_stored_revisions_do_not_follow_the_gpus(void **)
 {
-    (void)state;
     struct function_spec s = deployed("resources: {gpu: {count: 1}, memory: 8Gi, cpu: [2, auto]}");
     assert_int_equal(spec_memory_limit_on(&s, gpu_node(1)), 8 * GIB);
     assert_int_equal(spec_cpu_seen_on(&s, gpu_node(1)), 2000);
@@ -164,9 +156,8 @@ static void stated_sizes_quotas_and_stored_revisions_do_not_follow_the_gpus(void
     assert_int_equal(spec_cpu_seen_on(&s, gpu_node(1)), 500);
 }
 
-static void shares_and_mig_instances_are_parts_of_a_card(void **state)
+static void shares_and_mig_instances_are_parts_of_a_card(void **)
 {
-    (void)state;
     struct gpu_report devices[] = {
         {.uuid = "a", .parent = ""},
         {.uuid = "b", .parent = "", .mig = true},

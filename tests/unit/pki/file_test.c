@@ -20,9 +20,8 @@
 static char folder[] = "/tmp/pki-test-XXXXXX";
 static char file[sizeof folder + 8];
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     if (mkdtemp(folder) == NULL) {
         return -1;
     }
@@ -30,16 +29,14 @@ static int setup(void **state)
     return 0;
 }
 
-static int remove_file(void **state)
+static int remove_file(void **)
 {
-    (void)state;
     (void)unlink(file);
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     return rmdir(folder); /* fails when a test left a file behind */
 }
 
@@ -59,9 +56,8 @@ static void put_file(const void *data, size_t size, mode_t mode)
     assert_int_equal(chmod(file, mode), 0);
 }
 
-static void written_text_is_read_back(void **state)
+static void written_text_is_read_back(void **)
 {
-    (void)state;
     struct errmsg msg = {""};
     char *text = NULL;
     assert_ok(pki_write(file, true, "first", &msg), &msg);
@@ -72,9 +68,8 @@ static void written_text_is_read_back(void **state)
 }
 
 /* Whatever the umask and the file before it. */
-static void modes_are_0600_for_secrets_and_0644_otherwise(void **state)
+static void modes_are_0600_for_secrets_and_0644_otherwise(void **)
 {
-    (void)state;
     struct errmsg msg = {""};
     mode_t before = umask(0);
     put_file("x", 1, 0666);
@@ -86,9 +81,8 @@ static void modes_are_0600_for_secrets_and_0644_otherwise(void **state)
     umask(before);
 }
 
-static void secret_open_to_others_is_refused(void **state)
+static void secret_open_to_others_is_refused(void **)
 {
-    (void)state;
     static const mode_t modes[] = {0640, 0604, 0620, 0601, 0644};
     for (size_t i = 0; i < sizeof modes / sizeof modes[0]; i++) {
         put_file("key", 3, modes[i]);
@@ -101,18 +95,16 @@ static void secret_open_to_others_is_refused(void **state)
     }
 }
 
-static void missing_file_and_folder_are_not_found(void **state)
+static void missing_file_and_folder_are_not_found(void **)
 {
-    (void)state;
     struct errmsg msg = {""};
     char *text = NULL;
     assert_fails(pki_read(file, false, &text, &msg), STATUS_NOT_FOUND, &msg, file);
     assert_int_equal(pki_write("/nonexistent/x/y", false, "x", &msg).code, STATUS_NOT_FOUND);
 }
 
-static void what_is_no_file_is_refused(void **state)
+static void what_is_no_file_is_refused(void **)
 {
-    (void)state;
     struct errmsg msg = {""};
     char *text = NULL;
     assert_fails(pki_read(folder, false, &text, &msg), STATUS_INVALID, &msg, "not a file");
@@ -120,18 +112,16 @@ static void what_is_no_file_is_refused(void **state)
     assert_fails(pki_read(file, true, &text, &msg), STATUS_INVALID, &msg, "not a file");
 }
 
-static void text_with_nul_is_refused(void **state)
+static void text_with_nul_is_refused(void **)
 {
-    (void)state;
     put_file("a\0b", 3, 0600);
     struct errmsg msg = {""};
     char *text = NULL;
     assert_fails(pki_read(file, true, &text, &msg), STATUS_INVALID, &msg, "not a PEM text");
 }
 
-static void size_limit_at_its_boundary(void **state)
+static void size_limit_at_its_boundary(void **)
 {
-    (void)state;
     char *big = calloc(1, PKI_PEM_BYTES_MAX + 2);
     assert_non_null(big);
     struct errmsg msg = {""};
@@ -150,9 +140,8 @@ static void size_limit_at_its_boundary(void **state)
     free(big);
 }
 
-static void path_too_long_is_refused(void **state)
+static void path_too_long_is_refused(void **)
 {
-    (void)state;
     char path[PATH_MAX + 10];
     memset(path, 'a', sizeof path);
     path[sizeof path - 1] = '\0';
@@ -161,9 +150,8 @@ static void path_too_long_is_refused(void **state)
 }
 
 /* A folder in the way makes the rename fail; teardown sees that no temporary file stayed. */
-static void failed_write_leaves_nothing_behind(void **state)
+static void failed_write_leaves_nothing_behind(void **)
 {
-    (void)state;
     assert_int_equal(mkdir(file, 0700), 0);
     struct errmsg msg = {""};
     assert_false(status_is_ok(pki_write(file, false, "x", &msg)));
@@ -176,9 +164,8 @@ static void failed_write_leaves_nothing_behind(void **state)
     (void)closedir(d);
 }
 
-static void out_of_memory_is_reported(void **state)
+static void out_of_memory_is_reported(void **)
 {
-    (void)state;
     put_file("x", 1, 0600);
     struct errmsg msg = {""};
     char *text = NULL;
@@ -204,9 +191,8 @@ static struct pair_paths pair_paths(void)
     return p;
 }
 
-static int remove_pair(void **state)
+static int remove_pair(void **)
 {
-    (void)state;
     const struct pair_paths p = pair_paths();
     (void)unlink(p.cert);
     (void)unlink(p.key);
@@ -226,9 +212,8 @@ static void assert_pair_reads(const struct pair_paths *paths, const struct pair 
 }
 
 /* Whoever replaces a pair may end between any two of its three steps. */
-static void one_pair_fits_wherever_a_replacement_ends(void **state)
+static void one_pair_fits_wherever_a_replacement_ends(void **)
 {
-    (void)state;
     const struct pair_paths paths = pair_paths();
     struct errmsg msg = {""};
     struct pair ca = pair_ca();
@@ -252,9 +237,8 @@ static void one_pair_fits_wherever_a_replacement_ends(void **state)
     pair_free(&ca);
 }
 
-static void a_key_of_another_certificate_is_refused(void **state)
+static void a_key_of_another_certificate_is_refused(void **)
 {
-    (void)state;
     const struct pair_paths paths = pair_paths();
     struct errmsg msg = {""};
     struct pair ca = pair_ca();
@@ -273,9 +257,8 @@ static void a_key_of_another_certificate_is_refused(void **state)
 }
 
 /* Of another cluster: no certificate of before is worth anything under the new authority. */
-static void an_identity_holds_until_the_next_one_is_whole(void **state)
+static void an_identity_holds_until_the_next_one_is_whole(void **)
 {
-    (void)state;
     const struct pair_paths paths = pair_paths();
     static char long_text[PKI_PEM_BYTES_MAX + 2];
     struct errmsg msg = {""};

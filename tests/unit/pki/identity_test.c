@@ -14,9 +14,8 @@ static struct status parse(const char *uri, struct identity *out, struct errmsg 
     return identity_parse(uri, strlen(uri), out, msg);
 }
 
-static void every_role_survives_the_round_trip(void **state)
+static void every_role_survives_the_round_trip(void **)
 {
-    (void)state;
     for (unsigned role = ROLE_SCHEDULER; role < ROLE_COUNT_; role++) {
         const struct identity id = {.cluster = {"c-1"}, .role = (enum role)role, .name = {"n.2_x"}};
         char uri[IDENTITY_URI_BYTES];
@@ -31,18 +30,16 @@ static void every_role_survives_the_round_trip(void **state)
     }
 }
 
-static void format_has_the_documented_form(void **state)
+static void format_has_the_documented_form(void **)
 {
-    (void)state;
     const struct identity id = {.cluster = {"hive"}, .role = ROLE_AGENT, .name = {"n1"}};
     char uri[IDENTITY_URI_BYTES];
     identity_format(&id, uri);
     assert_string_equal(uri, "skep://hive/agent/n1");
 }
 
-static void longest_names_fit(void **state)
+static void longest_names_fit(void **)
 {
-    (void)state;
     struct identity id = {.role = ROLE_SCHEDULER};
     memset(id.cluster.text, 'c', NAME_BYTES_MAX);
     memset(id.name.text, 'n', NAME_BYTES_MAX);
@@ -53,9 +50,8 @@ static void longest_names_fit(void **state)
     assert_string_equal(back.name.text, id.name.text);
 }
 
-static void anything_else_is_refused_and_out_is_untouched(void **state)
+static void anything_else_is_refused_and_out_is_untouched(void **)
 {
-    (void)state;
     static const char *const wrong[] = {
         "",
         "skep:",
@@ -90,9 +86,8 @@ static void anything_else_is_refused_and_out_is_untouched(void **state)
 }
 
 /* A NUL would let a short C text differ from what was signed. */
-static void nul_inside_is_refused(void **state)
+static void nul_inside_is_refused(void **)
 {
-    (void)state;
     static const char uri[] = "skep://c/agent/n\0.evil";
     struct identity id;
     assert_int_equal(identity_parse(uri, sizeof uri - 1, &id, NULL).code, STATUS_INVALID);
@@ -100,18 +95,16 @@ static void nul_inside_is_refused(void **state)
     assert_int_equal(identity_parse(role, sizeof role - 1, &id, NULL).code, STATUS_INVALID);
 }
 
-static void names_over_the_limit_are_refused(void **state)
+static void names_over_the_limit_are_refused(void **)
 {
-    (void)state;
     char uri[400] = "skep://c/agent/";
     memset(uri + strlen(uri), 'n', NAME_BYTES_MAX + 1);
     struct identity id;
     assert_int_equal(parse(uri, &id, NULL).code, STATUS_INVALID);
 }
 
-static void role_texts_parse_back(void **state)
+static void role_texts_parse_back(void **)
 {
-    (void)state;
     for (unsigned role = ROLE_SCHEDULER; role < ROLE_COUNT_; role++) {
         enum role back = ROLE_NONE;
         assert_int_equal(role_parse(role_name((enum role)role), &back, NULL).code, STATUS_OK);

@@ -16,16 +16,14 @@
 
 static struct pair ca; /* made once: keys cost time */
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     ca = pair_ca();
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     pair_free(&ca);
     return 0;
 }
@@ -43,9 +41,8 @@ static struct status check(const struct pair *p, int64_t now_s, struct errmsg *m
     return pki_check(ca.cert, p->cert, p->key, now_s, msg);
 }
 
-static void signed_identity_is_read_back(void **state)
+static void signed_identity_is_read_back(void **)
 {
-    (void)state;
     struct pair p = pair_sign(&ca, ROLE_AGENT, "n1", NOW_S, DAY_S);
     struct identity id;
     struct errmsg msg = {""};
@@ -59,9 +56,8 @@ static void signed_identity_is_read_back(void **state)
     pair_free(&p);
 }
 
-static void serials_differ(void **state)
+static void serials_differ(void **)
 {
-    (void)state;
     struct pair a = pair_sign(&ca, ROLE_AGENT, "n1", NOW_S, DAY_S);
     struct pair b = pair_sign(&ca, ROLE_AGENT, "n1", NOW_S, DAY_S);
     struct identity a_id, b_id;
@@ -73,9 +69,8 @@ static void serials_differ(void **state)
     pair_free(&b);
 }
 
-static void longest_names_are_signed(void **state)
+static void longest_names_are_signed(void **)
 {
-    (void)state;
     char name[NAME_BYTES_MAX + 1] = "";
     memset(name, 'n', NAME_BYTES_MAX);
     struct pair p = pair_sign(&ca, ROLE_SCHEDULER, name, NOW_S, DAY_S);
@@ -87,9 +82,8 @@ static void longest_names_are_signed(void **state)
 }
 
 /* Strict mode of OpenSSL checks what RFC 5280 asks of each extension. */
-static void chain_passes_the_strict_check_for_its_purpose(void **state)
+static void chain_passes_the_strict_check_for_its_purpose(void **)
 {
-    (void)state;
     for (unsigned role = ROLE_SCHEDULER; role < ROLE_COUNT_; role++) {
         struct pair p = pair_sign(&ca, (enum role)role, "x", NOW_S, DAY_S);
         X509 *ca_cert = cert_of(ca.cert);
@@ -126,9 +120,8 @@ static bool is_for_host(enum role role, const char *name, const char *host)
     return is;
 }
 
-static void only_web_is_for_a_host_and_only_for_its_own(void **state)
+static void only_web_is_for_a_host_and_only_for_its_own(void **)
 {
-    (void)state;
     assert_true(is_for_host(ROLE_WEB, "api.example.org", "api.example.org"));
     assert_true(is_for_host(ROLE_WEB, "192.0.2.7", "192.0.2.7"));
     assert_true(is_for_host(ROLE_WEB, "w1", "localhost"));
@@ -140,9 +133,8 @@ static void only_web_is_for_a_host_and_only_for_its_own(void **state)
 }
 
 /* A leaf may not sign: whoever steals an agent's key does not become a CA. */
-static void leaf_cannot_sign(void **state)
+static void leaf_cannot_sign(void **)
 {
-    (void)state;
     struct pair leaf = pair_sign(&ca, ROLE_AGENT, "n1", NOW_S, DAY_S);
     char *request = NULL, *key = NULL, *cert = NULL;
     struct errmsg msg = {""};
@@ -156,9 +148,8 @@ static void leaf_cannot_sign(void **state)
     pair_free(&leaf);
 }
 
-static void names_in_the_request_are_ignored(void **state)
+static void names_in_the_request_are_ignored(void **)
 {
-    (void)state;
     EVP_PKEY *key = EVP_PKEY_Q_keygen(NULL, NULL, "EC", "P-256");
     X509_REQ *request = X509_REQ_new();
     assert_int_equal(X509_NAME_add_entry_by_NID(X509_REQ_get_subject_name(request), NID_commonName,
@@ -197,9 +188,8 @@ static void names_in_the_request_are_ignored(void **state)
 }
 
 /* A request for someone else's public key, signed by one's own. */
-static void request_not_signed_by_its_key_is_denied(void **state)
+static void request_not_signed_by_its_key_is_denied(void **)
 {
-    (void)state;
     EVP_PKEY *own = EVP_PKEY_Q_keygen(NULL, NULL, "EC", "P-256");
     EVP_PKEY *other = EVP_PKEY_Q_keygen(NULL, NULL, "EC", "P-256");
     X509_REQ *request = X509_REQ_new();
@@ -220,9 +210,8 @@ static void request_not_signed_by_its_key_is_denied(void **state)
     EVP_PKEY_free(other);
 }
 
-static void request_for_another_kind_of_key_is_refused(void **state)
+static void request_for_another_kind_of_key_is_refused(void **)
 {
-    (void)state;
     EVP_PKEY *key = EVP_PKEY_Q_keygen(NULL, NULL, "EC", "P-384");
     X509_REQ *request = X509_REQ_new();
     assert_int_equal(X509_REQ_set_pubkey(request, key), 1);
@@ -241,9 +230,8 @@ static void request_for_another_kind_of_key_is_refused(void **state)
     EVP_PKEY_free(key);
 }
 
-static void garbage_is_no_request(void **state)
+static void garbage_is_no_request(void **)
 {
-    (void)state;
     static const char *const texts[] = {
         "",
         "hello",
@@ -261,9 +249,8 @@ static void garbage_is_no_request(void **state)
     }
 }
 
-static void request_over_the_limit_is_refused(void **state)
+static void request_over_the_limit_is_refused(void **)
 {
-    (void)state;
     char *text = calloc(1, PKI_PEM_BYTES_MAX + 2);
     assert_non_null(text);
     memset(text, 'A', PKI_PEM_BYTES_MAX + 1);
@@ -275,9 +262,8 @@ static void request_over_the_limit_is_refused(void **state)
     free(text);
 }
 
-static void empty_name_or_role_is_not_signed(void **state)
+static void empty_name_or_role_is_not_signed(void **)
 {
-    (void)state;
     char *request = NULL, *key = NULL, *cert = NULL;
     struct errmsg msg = {""};
     assert_ok(pki_request_create(&request, &key, &msg), &msg);
@@ -292,9 +278,8 @@ static void empty_name_or_role_is_not_signed(void **state)
     pki_key_free(key);
 }
 
-static void times_out_of_range_are_refused(void **state)
+static void times_out_of_range_are_refused(void **)
 {
-    (void)state;
     static const int64_t wrong[][2] = {
         {NOW_S, 0},  {NOW_S, -1}, {NOW_S, PKI_VALID_S_MAX + 1}, {NOW_S, INT64_MAX},
         {-1, DAY_S}, {0, DAY_S},  {INT64_MAX, DAY_S},           {INT64_C(253402300799), 1},
@@ -310,9 +295,8 @@ static void times_out_of_range_are_refused(void **state)
     }
 }
 
-static void certificate_ends_with_its_ca(void **state)
+static void certificate_ends_with_its_ca(void **)
 {
-    (void)state;
     struct pair p = pair_sign(&ca, ROLE_AGENT, "n1", NOW_S + 99 * DAY_S, 30 * DAY_S);
     struct identity id;
     struct errmsg msg = {""};
@@ -321,9 +305,8 @@ static void certificate_ends_with_its_ca(void **state)
     pair_free(&p);
 }
 
-static void expired_ca_signs_nothing(void **state)
+static void expired_ca_signs_nothing(void **)
 {
-    (void)state;
     char *request = NULL, *key = NULL, *cert = NULL;
     struct errmsg msg = {""};
     assert_ok(pki_request_create(&request, &key, &msg), &msg);
@@ -334,9 +317,8 @@ static void expired_ca_signs_nothing(void **state)
     pki_key_free(key);
 }
 
-static void foreign_ca_key_is_refused(void **state)
+static void foreign_ca_key_is_refused(void **)
 {
-    (void)state;
     struct pair other = pair_ca();
     char *request = NULL, *key = NULL, *cert = NULL;
     struct errmsg msg = {""};
@@ -349,9 +331,8 @@ static void foreign_ca_key_is_refused(void **state)
     pair_free(&other);
 }
 
-static void check_accepts_what_was_signed(void **state)
+static void check_accepts_what_was_signed(void **)
 {
-    (void)state;
     struct errmsg msg = {""};
     for (unsigned role = ROLE_SCHEDULER; role < ROLE_COUNT_; role++) {
         struct pair p = pair_sign(&ca, (enum role)role, "n1", NOW_S, DAY_S);
@@ -361,9 +342,8 @@ static void check_accepts_what_was_signed(void **state)
     }
 }
 
-static void check_at_both_ends_of_validity(void **state)
+static void check_at_both_ends_of_validity(void **)
 {
-    (void)state;
     struct pair p = pair_sign(&ca, ROLE_AGENT, "n1", NOW_S + DAY_S, DAY_S);
     const int64_t start_s = NOW_S + DAY_S - PKI_BACKDATE_S;
     const int64_t end_s = NOW_S + 2 * DAY_S;
@@ -392,9 +372,8 @@ static int64_t renew(int64_t first_s, int64_t valid_s, struct identity *old, str
     return out->not_after_s - (NOW_S + 5);
 }
 
-static void a_renewal_lives_no_longer_than_was_first_given(void **state)
+static void a_renewal_lives_no_longer_than_was_first_given(void **)
 {
-    (void)state;
     struct identity old, fresh;
     assert_int_equal(renew(60, 7 * DAY_S, &old, &fresh), 60);
     assert_int_equal(renew(7 * DAY_S, 7 * DAY_S, &old, &fresh), 7 * DAY_S);
@@ -402,9 +381,8 @@ static void a_renewal_lives_no_longer_than_was_first_given(void **state)
     assert_string_equal(fresh.name.text, "ann");
 }
 
-static void a_first_certificate_is_of_the_family_that_was_drawn(void **state)
+static void a_first_certificate_is_of_the_family_that_was_drawn(void **)
 {
-    (void)state;
     struct errmsg msg = {.text = ""};
     struct identity drawn = {.cluster = {"prod"}, .role = ROLE_AGENT, .name = {"n1"}}, fresh;
     assert_ok(pki_serial_draw(drawn.serial, &msg), &msg);
@@ -421,9 +399,8 @@ static void a_first_certificate_is_of_the_family_that_was_drawn(void **state)
     pki_key_free(key);
 }
 
-static void a_renewal_is_of_the_same_family(void **state)
+static void a_renewal_is_of_the_same_family(void **)
 {
-    (void)state;
     struct identity old, fresh, other;
     (void)renew(60, DAY_S, &old, &fresh);
     assert_true(serial_has_family(fresh.serial));
@@ -433,18 +410,16 @@ static void a_renewal_is_of_the_same_family(void **state)
     assert_memory_not_equal(old.serial, other.serial, SERIAL_FAMILY_DIGITS);
 }
 
-static void renewal_is_due_after_two_thirds_of_a_life(void **state)
+static void renewal_is_due_after_two_thirds_of_a_life(void **)
 {
-    (void)state;
     assert_false(pki_due(1000, 1900, 1000));
     assert_false(pki_due(1000, 1900, 1599));
     assert_true(pki_due(1000, 1900, 1600));
     assert_true(pki_due(1000, 1900, 2000));
 }
 
-static void daily_renewals_are_spread_over_half_a_day(void **state)
+static void daily_renewals_are_spread_over_half_a_day(void **)
 {
-    (void)state;
     enum { COUNT = 1200 };
     struct errmsg msg;
     struct identity id = {.not_after_s = PKI_VALID_S + PKI_BACKDATE_S};
@@ -458,9 +433,8 @@ static void daily_renewals_are_spread_over_half_a_day(void **state)
     assert_in_range(due, COUNT / 4, COUNT / 4 * 3);
 }
 
-static void short_and_long_certificates_are_not_renewed_daily(void **state)
+static void short_and_long_certificates_are_not_renewed_daily(void **)
 {
-    (void)state;
     assert_false(pki_due_daily(&(struct identity){.not_after_s = PKI_WEEK_S - 1}, DAY_S));
     assert_true(pki_due_daily(&(struct identity){.not_after_s = PKI_WEEK_S}, DAY_S));
     assert_false(
@@ -468,15 +442,13 @@ static void short_and_long_certificates_are_not_renewed_daily(void **state)
 }
 
 /* The clock was ahead when it was signed, and is right again. */
-static void renewal_is_due_before_a_life_has_begun(void **state)
+static void renewal_is_due_before_a_life_has_begun(void **)
 {
-    (void)state;
     assert_true(pki_due(1000, 1900, 999));
 }
 
-static void check_says_expired_and_the_cure(void **state)
+static void check_says_expired_and_the_cure(void **)
 {
-    (void)state;
     struct pair p = pair_sign(&ca, ROLE_AGENT, "n1", NOW_S, DAY_S);
     struct errmsg msg = {""};
     assert_int_equal(check(&p, NOW_S + 3 * DAY_S + HOUR_S, &msg).code, STATUS_DENIED);
@@ -487,9 +459,8 @@ static void check_says_expired_and_the_cure(void **state)
     pair_free(&p);
 }
 
-static void check_says_the_clock_is_off(void **state)
+static void check_says_the_clock_is_off(void **)
 {
-    (void)state;
     struct pair p = pair_sign(&ca, ROLE_SCHEDULER, "s1", NOW_S + HOUR_S + PKI_BACKDATE_S, DAY_S);
     struct errmsg msg = {""};
     assert_int_equal(check(&p, NOW_S + 2 * 60 - 1, &msg).code, STATUS_DENIED);
@@ -499,9 +470,8 @@ static void check_says_the_clock_is_off(void **state)
     pair_free(&p);
 }
 
-static void check_names_the_expired_ca_first(void **state)
+static void check_names_the_expired_ca_first(void **)
 {
-    (void)state;
     struct pair p = pair_sign(&ca, ROLE_AGENT, "n1", NOW_S, DAY_S);
     struct errmsg msg = {""};
     assert_fails(check(&p, NOW_S + 101 * DAY_S, &msg), STATUS_DENIED, &msg,
@@ -509,9 +479,8 @@ static void check_names_the_expired_ca_first(void **state)
     pair_free(&p);
 }
 
-static void check_refuses_another_cas_certificate(void **state)
+static void check_refuses_another_cas_certificate(void **)
 {
-    (void)state;
     struct pair other = pair_ca();
     struct pair p = pair_sign(&other, ROLE_AGENT, "n1", NOW_S, DAY_S);
     struct errmsg msg = {""};
@@ -522,9 +491,8 @@ static void check_refuses_another_cas_certificate(void **state)
     pair_free(&other);
 }
 
-static void check_accepts_either_ca_of_a_bundle(void **state)
+static void check_accepts_either_ca_of_a_bundle(void **)
 {
-    (void)state;
     struct pair other = pair_ca();
     char *bundle = NULL;
     assert_true(asprintf(&bundle, "%s%s", other.cert, ca.cert) > 0);
@@ -539,9 +507,8 @@ static void check_accepts_either_ca_of_a_bundle(void **state)
     pair_free(&other);
 }
 
-static void check_refuses_a_key_of_another_certificate(void **state)
+static void check_refuses_a_key_of_another_certificate(void **)
 {
-    (void)state;
     struct pair p = pair_sign(&ca, ROLE_AGENT, "n1", NOW_S, DAY_S);
     struct pair q = pair_sign(&ca, ROLE_AGENT, "n1", NOW_S, DAY_S);
     struct errmsg msg = {""};
@@ -551,9 +518,8 @@ static void check_refuses_a_key_of_another_certificate(void **state)
     pair_free(&p);
 }
 
-static void check_names_the_text_it_cannot_read(void **state)
+static void check_names_the_text_it_cannot_read(void **)
 {
-    (void)state;
     struct pair p = pair_sign(&ca, ROLE_AGENT, "n1", NOW_S, DAY_S);
     struct errmsg msg = {""};
     assert_fails(pki_check("", p.cert, p.key, NOW_S, &msg), STATUS_INVALID, &msg,
@@ -568,9 +534,8 @@ static void check_names_the_text_it_cannot_read(void **state)
 }
 
 /* Reading such a key must not wait for a passphrase on the terminal. */
-static void key_behind_a_passphrase_is_refused(void **state)
+static void key_behind_a_passphrase_is_refused(void **)
 {
-    (void)state;
     struct pair p = pair_sign(&ca, ROLE_AGENT, "n1", NOW_S, DAY_S);
     EVP_PKEY *key = NULL;
     struct errmsg msg = {""};
@@ -588,9 +553,8 @@ static void key_behind_a_passphrase_is_refused(void **state)
     pair_free(&p);
 }
 
-static void too_many_certificates_are_refused(void **state)
+static void too_many_certificates_are_refused(void **)
 {
-    (void)state;
     size_t size = strlen(ca.cert);
     char *text = calloc(X509_CERTS_MAX + 1, size + 1);
     assert_non_null(text);
@@ -628,9 +592,8 @@ static char *cert_with_names(const char *names, int64_t serial)
     return pem;
 }
 
-static void other_names_beside_the_identity_are_ignored(void **state)
+static void other_names_beside_the_identity_are_ignored(void **)
 {
-    (void)state;
     char *pem = cert_with_names("DNS:a.example,URI:skep://hive/user/ann,IP:127.0.0.1", 0xabc);
     struct identity id;
     struct errmsg msg = {""};
@@ -640,9 +603,8 @@ static void other_names_beside_the_identity_are_ignored(void **state)
     mem_free(pem);
 }
 
-static void two_identities_are_none(void **state)
+static void two_identities_are_none(void **)
 {
-    (void)state;
     char *pem = cert_with_names("URI:skep://hive/user/ann,URI:skep://hive/scheduler/s1", 1);
     struct identity id;
     struct errmsg msg = {""};
@@ -650,9 +612,8 @@ static void two_identities_are_none(void **state)
     mem_free(pem);
 }
 
-static void negative_serial_is_refused(void **state)
+static void negative_serial_is_refused(void **)
 {
-    (void)state;
     char *pem = cert_with_names("URI:skep://hive/user/ann", -5);
     struct identity id;
     struct errmsg msg = {""};
@@ -661,9 +622,8 @@ static void negative_serial_is_refused(void **state)
 }
 
 /* Our own allocations are the results; whichever fails, nothing is given out. */
-static void out_of_memory_gives_out_nothing(void **state)
+static void out_of_memory_gives_out_nothing(void **)
 {
-    (void)state;
     const struct name cluster = {"hive"};
     for (unsigned i = 0; i < 2; i++) {
         struct pair p = {};

@@ -18,9 +18,8 @@ static char token_id[SERIAL_STRING_BYTES];
 static const char *const addresses[] = {"10.0.0.1:7700", "[::1]:7700", "s3.example:7700"};
 static const struct name cluster = {"hive"};
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     ca = pair_ca();
     struct errmsg msg = {""};
     return status_is_ok(pki_token_create(ca.cert, ca.key, &cluster, addresses, 3, NOW_S, HOUR_S,
@@ -29,9 +28,8 @@ static int setup(void **state)
                : -1;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     pki_key_free(token);
     pair_free(&ca);
     return 0;
@@ -42,9 +40,8 @@ static struct status parse(const char *text, struct pki_token *out, struct errms
     return pki_token_parse(text, strlen(text), out, msg);
 }
 
-static void token_survives_the_round_trip(void **state)
+static void token_survives_the_round_trip(void **)
 {
-    (void)state;
     struct pki_token t;
     struct errmsg msg = {""};
     assert_ok(parse(token, &t, &msg), &msg);
@@ -65,9 +62,8 @@ static void token_survives_the_round_trip(void **state)
     pki_token_close(&t);
 }
 
-static void text_is_one_word_of_url_characters(void **state)
+static void text_is_one_word_of_url_characters(void **)
 {
-    (void)state;
     assert_memory_equal(token, "skep-join-v1.", 13);
     assert_int_equal(strspn(token + 13, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
                                         "0123456789-_"),
@@ -75,9 +71,8 @@ static void text_is_one_word_of_url_characters(void **state)
     assert_true(strlen(token) < 2500);
 }
 
-static void expired_token_says_so(void **state)
+static void expired_token_says_so(void **)
 {
-    (void)state;
     struct pki_token t;
     struct errmsg msg = {""};
     assert_ok(parse(token, &t, &msg), &msg);
@@ -88,9 +83,8 @@ static void expired_token_says_so(void **state)
 }
 
 /* As a terminal or a mail breaks it. */
-static void white_space_is_skipped(void **state)
+static void white_space_is_skipped(void **)
 {
-    (void)state;
     char *text = calloc(2, strlen(token) + 10);
     assert_non_null(text);
     memcpy(text, " \t\r\n", 4);
@@ -110,9 +104,8 @@ static void white_space_is_skipped(void **state)
 }
 
 /* As Notepad and PowerShell save it. */
-static void a_byte_order_mark_is_skipped(void **state)
+static void a_byte_order_mark_is_skipped(void **)
 {
-    (void)state;
     static const struct {
         const char *mark;
         size_t width, at; /* of a character, and of its ASCII byte in it */
@@ -135,9 +128,8 @@ static void a_byte_order_mark_is_skipped(void **state)
 }
 
 /* Every length: never accepted, and past the prefix always called by its name. */
-static void every_truncation_says_so(void **state)
+static void every_truncation_says_so(void **)
 {
-    (void)state;
     for (size_t size = 0; size < strlen(token); size++) {
         struct pki_token t = {.addresses_count = 77};
         struct errmsg msg = {""};
@@ -157,9 +149,8 @@ static void every_truncation_says_so(void **state)
 
 /* At steps, as all of them would take long under sanitizers. Not the last character: some of its
  * bits carry nothing. */
-static void changed_character_is_noticed(void **state)
+static void changed_character_is_noticed(void **)
 {
-    (void)state;
     char *text = strdup(token);
     assert_non_null(text);
     for (size_t i = 13; i + 1 < strlen(token); i += 7) {
@@ -173,9 +164,8 @@ static void changed_character_is_noticed(void **state)
     free(text);
 }
 
-static void appended_characters_are_noticed(void **state)
+static void appended_characters_are_noticed(void **)
 {
-    (void)state;
     char *text = NULL;
     assert_true(asprintf(&text, "%sAAAA", token) > 0);
     struct pki_token t;
@@ -184,9 +174,8 @@ static void appended_characters_are_noticed(void **state)
     free(text);
 }
 
-static void foreign_characters_are_named(void **state)
+static void foreign_characters_are_named(void **)
 {
-    (void)state;
     struct pki_token t;
     struct errmsg msg = {""};
     assert_fails(parse("\"skep-join-v1.AAAA\"", &t, &msg), STATUS_INVALID, &msg,
@@ -196,9 +185,8 @@ static void foreign_characters_are_named(void **state)
                  "(byte 0x00 at 14)");
 }
 
-static void other_texts_are_no_tokens(void **state)
+static void other_texts_are_no_tokens(void **)
 {
-    (void)state;
     struct pki_token t;
     struct errmsg msg = {""};
     assert_fails(parse("", &t, &msg), STATUS_INVALID, &msg, "not a join token");
@@ -206,9 +194,8 @@ static void other_texts_are_no_tokens(void **state)
     assert_fails(parse("skep-join-v2.AAAA", &t, &msg), STATUS_UNSUPPORTED, &msg, "version");
 }
 
-static void text_over_the_limit_is_refused(void **state)
+static void text_over_the_limit_is_refused(void **)
 {
-    (void)state;
     char *text = malloc(PKI_TOKEN_BYTES_MAX + 1);
     assert_non_null(text);
     memset(text, 'A', PKI_TOKEN_BYTES_MAX + 1);
@@ -239,9 +226,8 @@ static struct status create(const char *const *to, size_t count, struct errmsg *
     return s;
 }
 
-static void addresses_at_their_limits(void **state)
+static void addresses_at_their_limits(void **)
 {
-    (void)state;
     char longest[PKI_ADDRESS_BYTES_MAX + 2];
     memset(longest, 'a', sizeof longest);
     longest[1] = ':';
@@ -259,9 +245,8 @@ static void addresses_at_their_limits(void **state)
     assert_fails(create(many, 1, &msg), STATUS_INVALID, &msg, "HOST:PORT");
 }
 
-static void wrong_addresses_are_refused(void **state)
+static void wrong_addresses_are_refused(void **)
 {
-    (void)state;
     static const char *const wrong[] = {"", "host", "a b:1", "a:1\n", "\x80:1"};
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
         struct errmsg msg = {""};
@@ -269,9 +254,8 @@ static void wrong_addresses_are_refused(void **state)
     }
 }
 
-static void bundle_of_cas_travels_whole(void **state)
+static void bundle_of_cas_travels_whole(void **)
 {
-    (void)state;
     struct pair other = pair_ca();
     char *bundle = NULL;
     assert_true(asprintf(&bundle, "%s%s", ca.cert, other.cert) > 0);
@@ -290,9 +274,8 @@ static void bundle_of_cas_travels_whole(void **state)
     pair_free(&other);
 }
 
-static void create_survives_oom(void **state)
+static void create_survives_oom(void **)
 {
-    (void)state;
     for (unsigned delay = 0;; delay++) {
         char *text = NULL;
         char id[SERIAL_STRING_BYTES] = "before";
@@ -312,9 +295,8 @@ static void create_survives_oom(void **state)
     }
 }
 
-static void parse_survives_oom(void **state)
+static void parse_survives_oom(void **)
 {
-    (void)state;
     for (unsigned delay = 0;; delay++) {
         struct pki_token t = {.addresses_count = 77};
         struct errmsg msg = {""};

@@ -12,9 +12,8 @@
 
 #define ID(n, k, recovered) {.id = {0, n}, .kind = CLUSTER_ID_##k, .recovered_ms = recovered}
 
-static void only_logs_of_other_histories_conflict(void **state)
+static void only_logs_of_other_histories_conflict(void **)
 {
-    (void)state;
     static const struct {
         struct cluster_id a, b;
         bool conflict;
@@ -37,9 +36,8 @@ static void only_logs_of_other_histories_conflict(void **state)
     }
 }
 
-static void the_line_keeps_its_form(void **state)
+static void the_line_keeps_its_form(void **)
 {
-    (void)state;
     static const char golden[] = "7 1200 c-00000000000000000000000001 5 9\n";
     const struct cluster_id c = ID(1, BOOTSTRAPPED, 9);
     struct cluster_id back;

@@ -93,9 +93,8 @@ static void expect_state(struct bytes in, enum status_code code, const char *tex
     arena_close(&a);
 }
 
-static void an_id_of_a_wrong_length_is_named(void **state)
+static void an_id_of_a_wrong_length_is_named(void **)
 {
-    (void)state;
     uint8_t id[17] = {1};
     const size_t sizes[] = {1, 15, 17};
     for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
@@ -108,9 +107,8 @@ static void an_id_of_a_wrong_length_is_named(void **state)
     expect_body(BODY_INVOKE, &instance, STATUS_INVALID, "invoke.instance: 15 bytes, 16 expected");
 }
 
-static void a_digest_of_a_wrong_length_is_named(void **state)
+static void a_digest_of_a_wrong_length_is_named(void **)
 {
-    (void)state;
     uint8_t digest[33] = {1};
     const size_t sizes[] = {1, 31, 33};
     for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
@@ -120,9 +118,8 @@ static void a_digest_of_a_wrong_length_is_named(void **state)
     }
 }
 
-static void an_absent_id_is_zero(void **state)
+static void an_absent_id_is_zero(void **)
 {
-    (void)state;
     struct arena a = {};
     struct buffer in = {}, empty = {};
     wire_envelope(&in, VERSION, BODY_INVOKE, &empty);
@@ -135,18 +132,16 @@ static void an_absent_id_is_zero(void **state)
     buffer_close(&in);
 }
 
-static void a_missing_nested_part_is_named(void **state)
+static void a_missing_nested_part_is_named(void **)
 {
-    (void)state;
     struct buffer deploy = {}, start = {}, event = {};
     expect_body(BODY_DEPLOY, &deploy, STATUS_INVALID, "deploy.spec: missing");
     expect_body(BODY_START, &start, STATUS_INVALID, "start.spec: missing");
     expect_body(BODY_INSTANCE_EVENT, &event, STATUS_INVALID, "instance_event.report: missing");
 }
 
-static void other_forms_of_the_envelope_are_unsupported_and_named(void **state)
+static void other_forms_of_the_envelope_are_unsupported_and_named(void **)
 {
-    (void)state;
     const uint64_t versions[] = {0, ENVELOPE_FORM + 1, UINT32_MAX};
     for (size_t i = 0; i < sizeof versions / sizeof versions[0]; i++) {
         struct buffer in = {}, empty = {};
@@ -156,17 +151,15 @@ static void other_forms_of_the_envelope_are_unsupported_and_named(void **state)
     }
 }
 
-static void an_unknown_or_absent_body_is_unsupported(void **state)
+static void an_unknown_or_absent_body_is_unsupported(void **)
 {
-    (void)state;
     struct buffer unknown = {}, absent = {};
     expect_body(BODY_UNKNOWN, &unknown, STATUS_UNSUPPORTED, "without a body that this build knows");
     expect_body(0, &absent, STATUS_UNSUPPORTED, "without a body that this build knows");
 }
 
-static void an_unknown_field_is_skipped(void **state)
+static void an_unknown_field_is_skipped(void **)
 {
-    (void)state;
     struct arena a = {};
     struct buffer in = {}, hello = {};
     wire_number(&hello, 1, 7);
@@ -183,9 +176,8 @@ static void an_unknown_field_is_skipped(void **state)
 }
 
 /* Who left out what others apply would differ from them. */
-static void an_unknown_field_of_a_command_is_unsupported_wherever_it_is(void **state)
+static void an_unknown_field_of_a_command_is_unsupported_wherever_it_is(void **)
 {
-    (void)state;
     struct arena a = {};
     struct command c = value_command(&a, COMMAND_DEPLOY), out;
     struct buffer plain = {}, top = {}, body = {}, spec = {}, deploy = {}, nested = {};
@@ -214,9 +206,8 @@ static void an_unknown_field_of_a_command_is_unsupported_wherever_it_is(void **s
     buffer_close(&nested);
 }
 
-static void an_unknown_field_of_a_state_is_unsupported_wherever_it_is(void **state)
+static void an_unknown_field_of_a_state_is_unsupported_wherever_it_is(void **)
 {
-    (void)state;
     struct arena a = {};
     struct errmsg msg = {.text = ""};
     struct state out;
@@ -236,9 +227,8 @@ static void an_unknown_field_of_a_state_is_unsupported_wherever_it_is(void **sta
     buffer_close(&in);
 }
 
-static void the_last_of_two_bodies_counts(void **state)
+static void the_last_of_two_bodies_counts(void **)
 {
-    (void)state;
     struct arena a = {};
     struct buffer in = {}, empty = {};
     wire_envelope(&in, VERSION, BODY_HELLO, &empty);
@@ -250,16 +240,14 @@ static void the_last_of_two_bodies_counts(void **state)
     buffer_close(&in);
 }
 
-static void no_bytes_are_no_message(void **state)
+static void no_bytes_are_no_message(void **)
 {
-    (void)state;
     expect_message(bytes_of(NULL, 0), STATUS_UNSUPPORTED, "form 0");
     expect_command(bytes_of(NULL, 0), STATUS_UNSUPPORTED, "without a body that this build knows");
 }
 
-static void garbage_is_invalid(void **state)
+static void garbage_is_invalid(void **)
 {
-    (void)state;
     const uint8_t garbage[] = {0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff};
     expect_message(bytes_of(garbage, sizeof garbage), STATUS_INVALID,
                    "message of 11 bytes: malformed");
@@ -275,9 +263,8 @@ static void garbage_is_invalid(void **state)
 
 /* A body carries its length: every shorter message is refused. Copied, so that the sanitizer
  * sees a read past the end. */
-static void every_message_cut_at_every_byte_is_refused(void **state)
+static void every_message_cut_at_every_byte_is_refused(void **)
 {
-    (void)state;
     for (int type = MESSAGE_NONE + 1; type < MESSAGE_TYPE_COUNT_; type++) {
         struct arena a = {};
         struct buffer out = {};
@@ -297,9 +284,8 @@ static void every_message_cut_at_every_byte_is_refused(void **state)
     }
 }
 
-static void every_command_cut_at_every_byte_is_refused(void **state)
+static void every_command_cut_at_every_byte_is_refused(void **)
 {
-    (void)state;
     for (int type = COMMAND_NONE + 1; type < COMMAND_TYPE_COUNT_; type++) {
         struct arena a = {};
         struct buffer out = {};
@@ -321,9 +307,8 @@ static void every_command_cut_at_every_byte_is_refused(void **state)
 
 /* A state has no length around it: cut between two fields it is a shorter state, cut elsewhere
  * it is refused. */
-static void a_state_cut_anywhere_is_refused_or_shorter(void **state)
+static void a_state_cut_anywhere_is_refused_or_shorter(void **)
 {
-    (void)state;
     struct arena a = {};
     struct buffer out = {};
     struct state s = value_state(&a);
@@ -344,9 +329,8 @@ static void a_state_cut_anywhere_is_refused_or_shorter(void **state)
     buffer_close(&out);
 }
 
-static void a_list_of_the_limit_passes_and_one_more_does_not(void **state)
+static void a_list_of_the_limit_passes_and_one_more_does_not(void **)
 {
-    (void)state;
     struct buffer records = {}, in = {};
     for (size_t i = 0; i < CODEC_LIST_MAX; i++) {
         wire_bytes(&records, RECORDS_ROWS, "", 0);
@@ -362,9 +346,8 @@ static void a_list_of_the_limit_passes_and_one_more_does_not(void **state)
     expect_body(BODY_RECORDS, &records, STATUS_LIMIT, "records.rows: 100001 items, at most 100000");
 }
 
-static void every_arena_too_small_is_a_limit(void **state)
+static void every_arena_too_small_is_a_limit(void **)
 {
-    (void)state;
     struct arena a = {};
     struct buffer out = {};
     struct message m = value_message(&a, MESSAGE_NODE_REGISTER);
@@ -385,9 +368,8 @@ static void every_arena_too_small_is_a_limit(void **state)
     buffer_close(&out);
 }
 
-static void bad_commands_are_named(void **state)
+static void bad_commands_are_named(void **)
 {
-    (void)state;
     struct buffer in = {};
     wire_bytes(&in, COMMAND_BODY_DEPLOY, "", 0);
     expect_command(whole(&in), STATUS_INVALID, "command_deploy.spec: missing");
@@ -404,9 +386,8 @@ static void bad_commands_are_named(void **state)
     buffer_close(&in);
 }
 
-static void bad_states_are_named(void **state)
+static void bad_states_are_named(void **)
 {
-    (void)state;
     struct buffer in = {}, function = {};
     wire_bytes(&function, FUNCTION_CURRENT, "short", 5);
     wire_bytes(&in, STATE_FUNCTIONS, function.data, function.size);

@@ -178,15 +178,13 @@ static void command_is(const struct command *c, const char *hex)
     buffer_close(&made);
 }
 
-static void hello_keeps_its_bytes(void **state)
+static void hello_keeps_its_bytes(void **)
 {
-    (void)state;
     message_is(MESSAGE_HELLO, golden_hello);
 }
 
-static void a_hello_without_a_word_on_members_is_read(void **state)
+static void a_hello_without_a_word_on_members_is_read(void **)
 {
-    (void)state;
     struct arena a = {};
     struct message m;
     struct buffer before = bytes_from(golden_hello_before);
@@ -199,9 +197,8 @@ static void a_hello_without_a_word_on_members_is_read(void **state)
     buffer_close(&before);
 }
 
-static void a_hello_without_a_cluster_id_is_read(void **state)
+static void a_hello_without_a_cluster_id_is_read(void **)
 {
-    (void)state;
     struct arena a = {};
     struct message m;
     struct buffer before = bytes_from(golden_hello_without_id);
@@ -213,33 +210,28 @@ static void a_hello_without_a_cluster_id_is_read(void **state)
     buffer_close(&before);
 }
 
-static void call_keeps_its_bytes(void **state)
+static void call_keeps_its_bytes(void **)
 {
-    (void)state;
     message_is(MESSAGE_CALL, golden_call);
 }
 
-static void call_reply_keeps_its_bytes(void **state)
+static void call_reply_keeps_its_bytes(void **)
 {
-    (void)state;
     message_is(MESSAGE_CALL_REPLY, golden_call_reply);
 }
 
-static void invoke_keeps_its_bytes(void **state)
+static void invoke_keeps_its_bytes(void **)
 {
-    (void)state;
     message_is(MESSAGE_INVOKE, golden_invoke);
 }
 
-static void result_keeps_its_bytes(void **state)
+static void result_keeps_its_bytes(void **)
 {
-    (void)state;
     message_is(MESSAGE_RESULT, golden_result);
 }
 
-static void a_result_that_cannot_be_final_is_read(void **state)
+static void a_result_that_cannot_be_final_is_read(void **)
 {
-    (void)state;
     struct arena a = {};
     struct message m;
     struct buffer before = bytes_from(golden_result_before);
@@ -251,15 +243,13 @@ static void a_result_that_cannot_be_final_is_read(void **state)
     buffer_close(&before);
 }
 
-static void node_register_keeps_its_bytes(void **state)
+static void node_register_keeps_its_bytes(void **)
 {
-    (void)state;
     message_is(MESSAGE_NODE_REGISTER, golden_node_register);
 }
 
-static void a_registration_without_gpus_is_read(void **state)
+static void a_registration_without_gpus_is_read(void **)
 {
-    (void)state;
     struct arena a = {};
     struct message m;
     struct buffer before = bytes_from(golden_node_register_before);
@@ -271,9 +261,8 @@ static void a_registration_without_gpus_is_read(void **state)
     buffer_close(&before);
 }
 
-static void a_registration_without_a_word_on_images_is_read(void **state)
+static void a_registration_without_a_word_on_images_is_read(void **)
 {
-    (void)state;
     struct arena a = {};
     struct message m;
     struct buffer before = bytes_from(golden_node_register_images);
@@ -285,9 +274,8 @@ static void a_registration_without_a_word_on_images_is_read(void **state)
     buffer_close(&before);
 }
 
-static void a_registration_without_a_clock_is_read(void **state)
+static void a_registration_without_a_clock_is_read(void **)
 {
-    (void)state;
     struct arena a = {};
     struct message m;
     struct buffer before = bytes_from(golden_node_register_clock);
@@ -299,9 +287,8 @@ static void a_registration_without_a_clock_is_read(void **state)
     buffer_close(&before);
 }
 
-static void a_registration_without_shares_is_read(void **state)
+static void a_registration_without_shares_is_read(void **)
 {
-    (void)state;
     struct arena a = {};
     struct message m;
     struct buffer before = bytes_from(golden_node_register_shares);
@@ -314,18 +301,16 @@ static void a_registration_without_shares_is_read(void **state)
     buffer_close(&before);
 }
 
-static void command_deploy_keeps_its_bytes(void **state)
+static void command_deploy_keeps_its_bytes(void **)
 {
-    (void)state;
     struct arena a = {};
     const struct command c = value_deploy_first(&a);
     command_is(&c, golden_command_deploy);
     arena_close(&a);
 }
 
-static void state_keeps_its_bytes(void **state)
+static void state_keeps_its_bytes(void **)
 {
-    (void)state;
     struct arena a = {};
     struct buffer made = {}, golden = bytes_from(golden_state);
     struct state s = value_state_first(&a), back;
@@ -339,9 +324,8 @@ static void state_keeps_its_bytes(void **state)
     buffer_close(&golden);
 }
 
-static void a_state_of_version_2_says_so_and_is_the_same_otherwise(void **state)
+static void a_state_of_version_2_says_so_and_is_the_same_otherwise(void **)
 {
-    (void)state;
     struct arena a = {};
     struct buffer made = {}, golden = bytes_from(golden_state), version = bytes_from("800102");
     struct state s = value_state_first(&a);
@@ -356,9 +340,8 @@ static void a_state_of_version_2_says_so_and_is_the_same_otherwise(void **state)
     buffer_close(&version);
 }
 
-static void commands_of_version_6_keep_their_bytes(void **state)
+static void commands_of_version_6_keep_their_bytes(void **)
 {
-    (void)state;
     static const struct {
         enum command_type type;
         const char *hex;
@@ -393,9 +376,8 @@ static void commands_of_version_6_keep_their_bytes(void **state)
 }
 
 /* Only the fields that version 6 added, each with a value of its own. */
-static void a_state_of_version_6_keeps_its_bytes(void **state)
+static void a_state_of_version_6_keeps_its_bytes(void **)
 {
-    (void)state;
     struct state_token token = {.family = "a", .ended = "b"};
     struct state_user user = {.holder_ms = 1,
                               .since_ms = 2,
@@ -428,9 +410,8 @@ static void a_state_of_version_6_keeps_its_bytes(void **state)
     buffer_close(&job);
 }
 
-static void commands_of_version_7_keep_their_bytes(void **state)
+static void commands_of_version_7_keep_their_bytes(void **)
 {
-    (void)state;
     struct scale_override override = {.bound = 1, .value = 2, .until_ms = 3};
     const struct digest digest = {{1}};
     const struct command scale = {
@@ -450,17 +431,15 @@ static void commands_of_version_7_keep_their_bytes(void **state)
     command_is(&rotate, golden_command_api_token_rotate);
 }
 
-static void restarts_keep_their_bytes(void **state)
+static void restarts_keep_their_bytes(void **)
 {
-    (void)state;
     command_is(
         &(struct command){.type = COMMAND_FUNCTION_RESTART, .command_function_restart = {"a"}},
         "b20e030a0161");
 }
 
-static void invitations_keep_their_bytes(void **state)
+static void invitations_keep_their_bytes(void **)
 {
-    (void)state;
     command_is(&(struct command){.type = COMMAND_INVITATION_ACCEPT,
                                  .command_invitation_accept = {{{1}}, {{2}}, 3}},
                "d22346"
@@ -469,18 +448,16 @@ static void invitations_keep_their_bytes(void **state)
                "1803");
 }
 
-static void release_moves_keep_their_bytes(void **state)
+static void release_moves_keep_their_bytes(void **)
 {
-    (void)state;
     struct release_figures figures[] = {{1, 2, 3, 4}, {5, 6, 7, 8}};
     command_is(&(struct command){.type = COMMAND_RELEASE_MOVE,
                                  .command_release_move = {"a", 9, 2, 4, 1, 3, "b", figures, 2}},
                "820f240a0161100918022004280130033a01624208080110021803200442080805100618072008");
 }
 
-static void pools_and_machines_keep_their_bytes(void **state)
+static void pools_and_machines_keep_their_bytes(void **)
 {
-    (void)state;
     struct pair pair = {.key = "k", .value = "v"};
     struct machine_size size = {1, 2, 3, "a", 4, true, true, true, &pair, 1, .reads = 0};
     struct pool_spec spec = {"b", true, 5, 6, 7, 8, 9, 10, &size, &pair, 1, &pair, 1};
@@ -507,9 +484,8 @@ static void pools_and_machines_keep_their_bytes(void **state)
     buffer_close(&made);
 }
 
-static void pool_joins_and_labels_keep_their_bytes(void **state)
+static void pool_joins_and_labels_keep_their_bytes(void **)
 {
-    (void)state;
     struct pair label = {.key = "b", .value = "c"};
     command_is(
         &(struct command){.type = COMMAND_NODE_LABEL, .command_node_label = {"a", &label, 1}},
@@ -539,9 +515,8 @@ static void pool_joins_and_labels_keep_their_bytes(void **state)
 }
 
 /* Only the fields that version 7 added. */
-static void a_state_of_version_7_keeps_its_bytes(void **state)
+static void a_state_of_version_7_keeps_its_bytes(void **)
 {
-    (void)state;
     struct schedule_spec schedule = {.zone_exceptions = "b"};
     struct function_spec spec = {.idle_auto = true,
                                  .warm = "a",
@@ -568,9 +543,8 @@ static void a_state_of_version_7_keeps_its_bytes(void **state)
     buffer_close(&made);
 }
 
-static void access_commands_of_version_8_keep_their_bytes(void **state)
+static void access_commands_of_version_8_keep_their_bytes(void **)
 {
-    (void)state;
     const struct digest digest = {{1}};
     struct pair pair = {.key = "k", .value = "v"};
     struct text text = {.text = "t"};
@@ -595,9 +569,8 @@ static void access_commands_of_version_8_keep_their_bytes(void **state)
         "00000000000000000000003201643802420165");
 }
 
-static void vulnerability_commands_keep_their_bytes(void **state)
+static void vulnerability_commands_keep_their_bytes(void **)
 {
-    (void)state;
     const struct digest digest = {{1}};
     const struct bytes bytes = bytes_of("i", 1);
     struct vuln_match match = {"a", "b", "c", "d", "e", "f", 2, true};
@@ -617,9 +590,8 @@ static void vulnerability_commands_keep_their_bytes(void **state)
 }
 
 /* Only the fields that version 8 added. */
-static void layers_and_lineages_keep_their_bytes(void **state)
+static void layers_and_lineages_keep_their_bytes(void **)
 {
-    (void)state;
     struct pair pair = {.key = "k", .value = "v"};
     struct text text = {.text = "t"};
     const struct bytes bytes = bytes_of("i", 1);
@@ -659,9 +631,8 @@ static void layers_and_lineages_keep_their_bytes(void **state)
 }
 
 /* Only the fields that version 8 added. */
-static void a_state_of_version_8_keeps_its_bytes(void **state)
+static void a_state_of_version_8_keeps_its_bytes(void **)
 {
-    (void)state;
     const struct digest digest = {{1}};
     struct pair pair = {.key = "k", .value = "v"};
     struct text text = {.text = "t"};
@@ -710,9 +681,8 @@ static void a_state_of_version_8_keeps_its_bytes(void **state)
 
 /* The numbers of an envelope of nothing but a hello, as the protobuf specification says they
  * are. */
-static void a_plain_hello_is_as_the_specification_says(void **state)
+static void a_plain_hello_is_as_the_specification_says(void **)
 {
-    (void)state;
     struct buffer made = {};
     const struct message m = {.type = MESSAGE_HELLO,
                               .request = 5,

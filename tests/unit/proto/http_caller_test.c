@@ -34,17 +34,16 @@ static void expect(struct invoke v, const char *expected)
     buffer_close(&out);
 }
 
-static void no_spelling_of_the_header_passes(void **state)
+static void no_spelling_of_the_header_passes(void **)
 {
     static const char forged[] = GET "Skep-Caller: a\r\nskep_caller: b\r\nSKEP.CALLER:c\r\n"
                                      "Connection: skep-caller\r\nskep-callers: d\r\n\r\n";
-    (void)state;
     expect(invoke_of("user/ada", forged, false), GET "skep-callers: d\r\n" ADA "\r\n");
     expect(invoke_of("user/(public)", forged, false), GET "skep-callers: d\r\n\r\n");
     expect(invoke_of("", forged, false), GET "skep-callers: d\r\n\r\n");
 }
 
-static void a_payload_that_servers_read_differently_is_refused(void **state)
+static void a_payload_that_servers_read_differently_is_refused(void **)
 {
     static const char *const requests[] = {
         "",
@@ -64,25 +63,22 @@ static void a_payload_that_servers_read_differently_is_refused(void **state)
         "CONNECT a:1 HTTP/1.1\r\n\r\n",
         "PRI * HTTP/2.0\r\n\r\n",
     };
-    (void)state;
     for (size_t k = 0; k < sizeof requests / sizeof requests[0]; k++) {
         expect(invoke_of("user/ada", requests[k], false), NULL);
     }
     expect(invoke_of("user/a\r\nb: c", GET "\r\n", false), NULL);
 }
 
-static void only_a_websocket_upgrades(void **state)
+static void only_a_websocket_upgrades(void **)
 {
-    (void)state;
     expect(invoke_of("user/ada", GET "Connection: Upgrade\r\nUpgrade: h2c\r\n\r\n", false),
            GET ADA "\r\n");
     expect(invoke_of("user/ada", GET "connection: upgrade\r\nupgrade: websocket\r\n\r\n", false),
            GET "upgrade: websocket\r\n" ADA "connection: upgrade\r\n\r\n");
 }
 
-static void a_body_that_could_hide_a_request_ends_its_connection(void **state)
+static void a_body_that_could_hide_a_request_ends_its_connection(void **)
 {
-    (void)state;
     expect(invoke_of("user/ada", GET "content-length: 2\r\n\r\nab", false),
            GET "content-length: 2\r\n" ADA "\r\nab");
     expect(invoke_of("user/ada", GET "content-length: 14\r\n\r\nGET / HTTP/1.1", false),
@@ -91,9 +87,8 @@ static void a_body_that_could_hide_a_request_ends_its_connection(void **state)
            GET "content-length: 9\r\n" ADA "connection: close\r\n\r\n");
 }
 
-static void the_runner_frames_the_chunks_of_an_upload(void **state)
+static void the_runner_frames_the_chunks_of_an_upload(void **)
 {
-    (void)state;
     expect(invoke_of("user/ada", GET "Transfer-Encoding: Chunked\r\n\r\n", true),
            GET ADA "connection: close\r\ntransfer-encoding: chunked\r\n\r\n");
     expect(invoke_of("user/ada", GET "\r\n", true), NULL);
@@ -101,9 +96,8 @@ static void the_runner_frames_the_chunks_of_an_upload(void **state)
     expect(invoke_of("user/ada", GET "transfer-encoding: chunked\r\n\r\n0\r\n", true), NULL);
 }
 
-static void the_header_counts_towards_a_frame(void **state)
+static void the_header_counts_towards_a_frame(void **)
 {
-    (void)state;
     for (size_t over = 0; over <= 1; over++) {
         const size_t size = RUNNER_FRAME_BYTES_MAX - strlen(ADA) + over;
         uint8_t *request = memset(mem_must(mem_alloc(size)), 'a', size);

@@ -22,9 +22,8 @@ static bool matches(const char *wanted, const char *line)
     return log_search_matches(&s, bytes_of(line, strlen(line)));
 }
 
-static void the_text_is_literal_and_its_case_is_ignored(void **state)
+static void the_text_is_literal_and_its_case_is_ignored(void **)
 {
-    (void)state;
     assert_true(matches("error", "an ERROR: x"));
     assert_true(matches("ÜBER żółć ΣΦΆΛΜΑ Ошибка", "über ŻÓŁĆ σφάλμα оШИБКА"));
     assert_true(matches("\xff[", "\xc3\xff["));
@@ -36,9 +35,8 @@ static void the_text_is_literal_and_its_case_is_ignored(void **state)
     assert_false(matches("a", ""));
 }
 
-static void a_match_is_found_at_any_place(void **state)
+static void a_match_is_found_at_any_place(void **)
 {
-    (void)state;
     static char line[9000];
     for (size_t at = 4080; at < 4300; at++) {
         memset(line, 'x', sizeof line - 1);
@@ -47,9 +45,8 @@ static void a_match_is_found_at_any_place(void **state)
     }
 }
 
-static void only_whole_lines_before_the_first_match_are_skipped(void **state)
+static void only_whole_lines_before_the_first_match_are_skipped(void **)
 {
-    (void)state;
     const struct log_search s = search_for("key"), all = search_for(NULL);
     assert_int_equal(log_search_skip(&s, bytes_of("a\nb\nc KEY\nd\n", 12)), 4);
     assert_int_equal(log_search_skip(&s, bytes_of("a\nb\nc ke", 8)), 4);
@@ -57,9 +54,8 @@ static void only_whole_lines_before_the_first_match_are_skipped(void **state)
     assert_int_equal(log_search_skip(&all, bytes_of("a\nb\n", 4)), 0);
 }
 
-static void a_text_has_one_line_of_limited_length(void **state)
+static void a_text_has_one_line_of_limited_length(void **)
 {
-    (void)state;
     struct log_search s;
     char text[LOG_SEARCH_BYTES_MAX + 2] = "";
     memset(text, 'x', LOG_SEARCH_BYTES_MAX + 1);
@@ -68,9 +64,8 @@ static void a_text_has_one_line_of_limited_length(void **state)
     assert_true(matches(text + 1, text));
 }
 
-static void the_last_matches_are_kept_within_both_limits(void **state)
+static void the_last_matches_are_kept_within_both_limits(void **)
 {
-    (void)state;
     struct log_matches m = {.count_max = 2, .bytes_max = 30};
     struct bytes taken;
     for (uint32_t k = 0; k < 1000; k++) {

@@ -13,9 +13,8 @@
 
 #include <string.h>
 
-static void what_the_first_version_had_needs_version_1(void **state)
+static void what_the_first_version_had_needs_version_1(void **)
 {
-    (void)state;
     struct arena a = {};
     const struct command c = value_deploy_first(&a);
     assert_int_equal(command_need(&c).version, 1);
@@ -26,9 +25,8 @@ static void what_the_first_version_had_needs_version_1(void **state)
 }
 
 /* The generator accepts a type without `since`, because it cannot tell that the type is new. */
-static void each_command_after_the_oldest_version_has_a_version(void **state)
+static void each_command_after_the_oldest_version_has_a_version(void **)
 {
-    (void)state;
     const int last_of_oldest = COMMAND_INVITATION_ACCEPT;
     for (int type = COMMAND_DEPLOY; type < COMMAND_TYPE_COUNT_; type++) {
         const struct command c = {.type = (enum command_type)type};
@@ -36,18 +34,16 @@ static void each_command_after_the_oldest_version_has_a_version(void **state)
     }
 }
 
-static void a_new_cluster_version_needs_itself(void **state)
+static void a_new_cluster_version_needs_itself(void **)
 {
-    (void)state;
     const struct command c = {.type = COMMAND_CLUSTER_VERSION,
                               .command_cluster_version = {.version = VERSION_LATEST}};
     assert_int_equal(command_need(&c).version, VERSION_LATEST);
     assert_string_equal(command_need(&c).what, "a change of the cluster's version");
 }
 
-static void a_command_of_a_later_version_is_not_read(void **state)
+static void a_command_of_a_later_version_is_not_read(void **)
 {
-    (void)state;
     struct arena a = {};
     struct buffer bytes = {};
     struct command out;
@@ -62,9 +58,8 @@ static void a_command_of_a_later_version_is_not_read(void **state)
     buffer_close(&bytes);
 }
 
-static void a_state_does_not_hold_more_than_its_version_has(void **state)
+static void a_state_does_not_hold_more_than_its_version_has(void **)
 {
-    (void)state;
     /* The fields 16, cluster_version, and 600, retention_began_ms. */
     static const uint8_t too_much[] = {0x80, 0x01, 21, 0xc0, 0x25, 0x01};
     static const uint8_t later[] = {0x80, 0x01, VERSION_LATEST + 1};

@@ -35,9 +35,8 @@ static void message_passes(const struct message *m)
     buffer_close(&out);
 }
 
-static void every_message_comes_back_with_every_field(void **state)
+static void every_message_comes_back_with_every_field(void **)
 {
-    (void)state;
     for (int type = MESSAGE_NONE + 1; type < MESSAGE_TYPE_COUNT_; type++) {
         struct arena a = {};
         struct message m = value_message(&a, (enum message_type)type);
@@ -46,9 +45,8 @@ static void every_message_comes_back_with_every_field(void **state)
     }
 }
 
-static void every_empty_message_comes_back_empty(void **state)
+static void every_empty_message_comes_back_empty(void **)
 {
-    (void)state;
     for (int type = MESSAGE_NONE + 1; type < MESSAGE_TYPE_COUNT_; type++) {
         struct arena a = {};
         struct message m = value_message_empty(&a, (enum message_type)type);
@@ -57,9 +55,8 @@ static void every_empty_message_comes_back_empty(void **state)
     }
 }
 
-static void every_command_comes_back_with_every_field(void **state)
+static void every_command_comes_back_with_every_field(void **)
 {
-    (void)state;
     for (int type = COMMAND_NONE + 1; type < COMMAND_TYPE_COUNT_; type++) {
         struct arena a = {};
         struct buffer out = {};
@@ -74,9 +71,8 @@ static void every_command_comes_back_with_every_field(void **state)
     }
 }
 
-static void a_state_comes_back_with_every_field(void **state)
+static void a_state_comes_back_with_every_field(void **)
 {
-    (void)state;
     struct arena a = {};
     struct buffer out = {};
     struct state s = value_state(&a), back;
@@ -87,9 +83,8 @@ static void a_state_comes_back_with_every_field(void **state)
     buffer_close(&out);
 }
 
-static void a_job_comes_back_with_every_field(void **state)
+static void a_job_comes_back_with_every_field(void **)
 {
-    (void)state;
     struct arena a = {};
     struct buffer out = {};
     struct state_job j = value_state_job(&a), back;
@@ -100,9 +95,8 @@ static void a_job_comes_back_with_every_field(void **state)
     buffer_close(&out);
 }
 
-static void a_spec_comes_back_and_encodes_the_same_each_time(void **state)
+static void a_spec_comes_back_and_encodes_the_same_each_time(void **)
 {
-    (void)state;
     struct arena a = {};
     struct buffer out = {}, again = {};
     struct function_spec s = value_spec(&a), back;
@@ -117,9 +111,8 @@ static void a_spec_comes_back_and_encodes_the_same_each_time(void **state)
 }
 
 /* The comparison must be able to fail, or the tests above prove nothing. */
-static void a_changed_field_is_seen(void **state)
+static void a_changed_field_is_seen(void **)
 {
-    (void)state;
     struct arena a = {};
     struct message m = value_message(&a, MESSAGE_START), other = m;
     other.start.revision.v[31] ^= 1;
@@ -133,9 +126,8 @@ static void a_changed_field_is_seen(void **state)
     arena_close(&a);
 }
 
-static void decoding_shares_no_bytes_with_its_input(void **state)
+static void decoding_shares_no_bytes_with_its_input(void **)
 {
-    (void)state;
     struct arena a = {};
     struct buffer out = {};
     struct message m = value_message(&a, MESSAGE_CALL_REPLY), back;
@@ -147,9 +139,8 @@ static void decoding_shares_no_bytes_with_its_input(void **state)
     buffer_close(&out);
 }
 
-static void encoding_appends_to_what_is_there(void **state)
+static void encoding_appends_to_what_is_there(void **)
 {
-    (void)state;
     struct arena a = {};
     struct buffer out = {};
     struct message m = value_message(&a, MESSAGE_CALL), back;
@@ -163,9 +154,8 @@ static void encoding_appends_to_what_is_there(void **state)
     buffer_close(&out);
 }
 
-static void an_envelope_has_the_shortest_bytes_for_numbers_of_each_length(void **state)
+static void an_envelope_has_the_shortest_bytes_for_numbers_of_each_length(void **)
 {
-    (void)state;
     enum { BODY_CALL = 18, CALL_PAYLOAD = 2 };
     static const uint64_t numbers[] = {0, 1, 127, 128, 16383, 16384, UINT32_MAX, UINT64_MAX};
     static const size_t sizes[] = {0, 125, 126, 16380, 16381};
@@ -195,9 +185,8 @@ static void an_envelope_has_the_shortest_bytes_for_numbers_of_each_length(void *
     }
 }
 
-static void absent_texts_are_empty_after_decoding(void **state)
+static void absent_texts_are_empty_after_decoding(void **)
 {
-    (void)state;
     struct arena a = {};
     struct buffer out = {};
     const struct message m = {.type = MESSAGE_QUERY};
@@ -210,9 +199,8 @@ static void absent_texts_are_empty_after_decoding(void **state)
     buffer_close(&out);
 }
 
-static void a_copied_spec_is_equal_and_its_own(void **state)
+static void a_copied_spec_is_equal_and_its_own(void **)
 {
-    (void)state;
     struct arena from = {}, to = {};
     struct function_spec s = value_spec(&from), copy, expected;
     assert_int_equal(function_spec_copy(&to, &s, &copy).code, STATUS_OK);
@@ -223,9 +211,8 @@ static void a_copied_spec_is_equal_and_its_own(void **state)
     arena_close(&to);
 }
 
-static void names_of_types_are_their_rows(void **state)
+static void names_of_types_are_their_rows(void **)
 {
-    (void)state;
     assert_string_equal(message_type_name(MESSAGE_CALL), "call");
     assert_string_equal(message_type_name(MESSAGE_NODE_REGISTER), "node_register");
     assert_string_equal(message_type_name(MESSAGE_NONE), "none");
@@ -238,9 +225,8 @@ static void names_of_types_are_their_rows(void **state)
 /* ---- Out of memory. Each runs with the n-th allocation failing, until none fails any more.
  * ---- */
 
-static void encoding_without_memory_leaves_the_buffer(void **state)
+static void encoding_without_memory_leaves_the_buffer(void **)
 {
-    (void)state;
     for (int type = MESSAGE_NONE + 1; type < MESSAGE_TYPE_COUNT_; type++) {
         struct arena a = {};
         struct message m = value_message(&a, (enum message_type)type);
@@ -263,9 +249,8 @@ static void encoding_without_memory_leaves_the_buffer(void **state)
     }
 }
 
-static void decoding_without_memory_leaves_the_result(void **state)
+static void decoding_without_memory_leaves_the_result(void **)
 {
-    (void)state;
     for (int type = MESSAGE_NONE + 1; type < MESSAGE_TYPE_COUNT_; type++) {
         struct arena a = {};
         struct message m = value_message(&a, (enum message_type)type);
@@ -295,9 +280,8 @@ static void decoding_without_memory_leaves_the_result(void **state)
     }
 }
 
-static void commands_and_states_without_memory_fail_cleanly(void **state)
+static void commands_and_states_without_memory_fail_cleanly(void **)
 {
-    (void)state;
     struct arena a = {};
     struct command c = value_command(&a, COMMAND_DEPLOY);
     struct state s = value_state(&a);
@@ -341,9 +325,8 @@ static void commands_and_states_without_memory_fail_cleanly(void **state)
     buffer_close(&snapshot);
 }
 
-static void copying_a_spec_without_memory_leaves_the_result(void **state)
+static void copying_a_spec_without_memory_leaves_the_result(void **)
 {
-    (void)state;
     struct arena from = {};
     struct function_spec s = value_spec(&from);
     struct function_spec copy = {.cpu_millis = 77};

@@ -26,9 +26,8 @@ static void a_deploy_needs(struct function_spec spec, uint32_t version, const ch
           what);
 }
 
-static void a_later_field_that_is_set_needs_its_version(void **state)
+static void a_later_field_that_is_set_needs_its_version(void **)
 {
-    (void)state;
     a_spawn_needs((struct command_spawn){.invocation = {1, 0}}, 2, "an id");
     a_spawn_needs((struct command_spawn){.payload = bytes_of("x", 1)}, 2, "a payload");
     a_spawn_needs((struct command_spawn){.payload_ref = {{[31] = 1}}}, 2, "a digest");
@@ -37,9 +36,8 @@ static void a_later_field_that_is_set_needs_its_version(void **state)
           "a crash");
 }
 
-static void a_later_field_at_its_default_needs_nothing(void **state)
+static void a_later_field_at_its_default_needs_nothing(void **)
 {
-    (void)state;
     a_spawn_needs(
         (struct command_spawn){.function = "f", .payload = bytes_of("", 0), .priority = 9}, 1, "");
     struct text none[1] = {};
@@ -47,9 +45,8 @@ static void a_later_field_at_its_default_needs_nothing(void **state)
     a_deploy_needs((struct function_spec){.gpu_model = NULL}, 1, "");
 }
 
-static void it_is_found_wherever_it_is_nested(void **state)
+static void it_is_found_wherever_it_is_nested(void **)
 {
-    (void)state;
     struct schedule_spec schedules[] = {{.name = "a"}, {.name = "b", .catch_up = 1}};
     struct text hosts[] = {{.text = ""}};
     a_deploy_needs((struct function_spec){.gpu_model = "L4"}, 2, "gpu.model");

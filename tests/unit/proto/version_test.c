@@ -21,9 +21,8 @@ static struct status check(uint32_t min, uint32_t max, struct errmsg *msg)
     return version_check("scheduler s1", "agent n1", &hello, msg);
 }
 
-static void those_with_a_common_version_work_together(void **state)
+static void those_with_a_common_version_work_together(void **)
 {
-    (void)state;
     struct errmsg msg;
     assert_int_equal(check(3, 4, &msg).code, STATUS_OK);
     assert_int_equal(check(4, 5, &msg).code, STATUS_OK);
@@ -31,9 +30,8 @@ static void those_with_a_common_version_work_together(void **state)
     assert_int_equal(check(1, 9, &msg).code, STATUS_OK);
 }
 
-static void an_older_peer_is_to_be_upgraded_first(void **state)
+static void an_older_peer_is_to_be_upgraded_first(void **)
 {
-    (void)state;
     struct errmsg msg;
     assert_int_equal(check(3, 3, &msg).code, STATUS_UNSUPPORTED);
     assert_string_equal(msg.text,
@@ -42,9 +40,8 @@ static void an_older_peer_is_to_be_upgraded_first(void **state)
                         "they have none in common");
 }
 
-static void next_to_a_newer_peer_this_one_is_to_be_upgraded_first(void **state)
+static void next_to_a_newer_peer_this_one_is_to_be_upgraded_first(void **)
 {
-    (void)state;
     struct errmsg msg;
     assert_int_equal(check(6, 7, &msg).code, STATUS_UNSUPPORTED);
     assert_non_null(strstr(msg.text, "upgrade scheduler s1 first"));
@@ -52,18 +49,16 @@ static void next_to_a_newer_peer_this_one_is_to_be_upgraded_first(void **state)
     assert_non_null(strstr(msg.text, "versions 6 to 7"));
 }
 
-static void a_range_upside_down_is_refused(void **state)
+static void a_range_upside_down_is_refused(void **)
 {
-    (void)state;
     struct errmsg msg;
     assert_int_equal(check(6, 3, &msg).code, STATUS_UNSUPPORTED);
     assert_int_equal(check(5, 4, &msg).code, STATUS_UNSUPPORTED);
     assert_int_equal(check(0, 0, &msg).code, STATUS_UNSUPPORTED);
 }
 
-static void a_member_reads_the_version_of_the_cluster(void **state)
+static void a_member_reads_the_version_of_the_cluster(void **)
 {
-    (void)state;
     struct errmsg msg = {.text = ""};
     const struct version_range speaks = {1, 3};
     assert_int_equal(version_check_member(1, "scheduler s2", speaks, "0.9", &msg).code, STATUS_OK);

@@ -25,9 +25,8 @@ static void add(struct ends *e, const char *text)
     ends_add(e, bytes_of(text, strlen(text)));
 }
 
-static void few_lines_are_told_whole(void **state)
+static void few_lines_are_told_whole(void **)
 {
-    (void)state;
     struct ends e = {.size = 0};
     assert_true(ends_are_blank(&e));
     expect_text(&e, "");
@@ -41,9 +40,8 @@ static void few_lines_are_told_whole(void **state)
     expect_text(&e, "one\ntwo\n3\n...\n5\n6\n7");
 }
 
-static void many_lines_keep_their_ends(void **state)
+static void many_lines_keep_their_ends(void **)
 {
-    (void)state;
     static const size_t steps[] = {1, 7, 1000, 100000};
     static char text[100 * 1000];
     size_t size = 0;
@@ -61,9 +59,8 @@ static void many_lines_keep_their_ends(void **state)
     }
 }
 
-static void a_text_that_does_not_fit_is_cut(void **state)
+static void a_text_that_does_not_fit_is_cut(void **)
 {
-    (void)state;
     struct ends e = {.size = 0};
     add(&e, "12345\n67890\n");
     char out[9];
@@ -84,9 +81,8 @@ static void expect_interpreter(const void *head, size_t size, const char *name)
     }
 }
 
-static void a_script_names_its_interpreter(void **state)
+static void a_script_names_its_interpreter(void **)
 {
-    (void)state;
     expect_interpreter("#!/bin/sh\n", 10, "/bin/sh");
     expect_interpreter("#!  /usr/bin/env python3\n", 25, "/usr/bin/env");
     expect_interpreter("#!/bin/sh\r\n", 11, "/bin/sh\r");
@@ -96,9 +92,8 @@ static void a_script_names_its_interpreter(void **state)
     expect_interpreter("", 0, NULL);
 }
 
-static void a_program_names_its_loader(void **state)
+static void a_program_names_its_loader(void **)
 {
-    (void)state;
     static const char loader[] = "/lib/ld-musl-x86_64.so.1";
     struct {
         Elf64_Ehdr head;

@@ -47,9 +47,8 @@ static void owners_expect(const char *script, const char *words)
     }
 }
 
-static int top_make(void **state)
+static int top_make(void **)
 {
-    (void)state;
     const char *tmp = getenv("TMPDIR");
     (void)snprintf(top, sizeof top, "%s/skep-copier-XXXXXX", tmp != NULL ? tmp : "/tmp");
     assert_true(mkdtemp(top) != NULL && chdir(top) == 0);
@@ -63,9 +62,8 @@ static int top_make(void **state)
     return 0;
 }
 
-static int top_remove(void **state)
+static int top_remove(void **)
 {
-    (void)state;
     expect("cd ..; rm -r to from", "");
     return chdir("/") == 0 ? rmdir(top) : -1;
 }
@@ -93,18 +91,16 @@ static void entry_add(const char *name, uint32_t mode, const char *content, cons
                 status_is_ok(buffer_append(&stream, content, e.size)));
 }
 
-static void a_tree_keeps_its_attributes_and_the_links_of_the_destination(void **state)
+static void a_tree_keeps_its_attributes_and_the_links_of_the_destination(void **)
 {
-    (void)state;
     assert_string_equal(COPY(.arg = WORDS("/"), .path = "/"), "");
     expect("ls; readlink bin app/link; stat -c %a:%h:%Y usr/bin/uvx; stat -c %a:%Y app/sub",
            "app bin etc usr /usr/bin /../bin/uv 4711:2:1000 700:1000");
     owners_expect("stat -c %u:%g app/a.md", "5:6");
 }
 
-static void one_file_is_renamed_unless_the_destination_is_a_directory(void **state)
+static void one_file_is_renamed_unless_the_destination_is_a_directory(void **)
 {
-    (void)state;
     static const char *const paths[] = {"/bin", "/new/", "/other/name", "/etc/passwd"};
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
         assert_string_equal(COPY(.arg = WORDS("app/link"), .path = paths[i]), "");
@@ -117,18 +113,16 @@ static void one_file_is_renamed_unless_the_destination_is_a_directory(void **sta
     expect("cat usr/bin/link new/link other/name etc/passwd", "two two two two");
 }
 
-static void wildcards_and_excludes_select_files(void **state)
+static void wildcards_and_excludes_select_files(void **)
 {
-    (void)state;
     assert_string_equal(COPY(.arg = WORDS("/*/*.md", "a?p/sub", "none*"), .path = "/a"), "");
     assert_string_equal(
         COPY(.arg = WORDS("app"), .exclude = WORDS("*.md", "**/d", "!a.md"), .path = "/b"), "");
     expect("find a b | sort", "a a/.b.md a/a.md a/c.md a/d b b/a.md b/link b/sub b/sub/c.md");
 }
 
-static void new_files_and_parents_get_the_given_owner(void **state)
+static void new_files_and_parents_get_the_given_owner(void **)
 {
-    (void)state;
     assert_string_equal(
         COPY(.arg = WORDS("app"), .path = "/usr/x/y", .user = "app", .has_mode = 1, .mode = 0750),
         "");
@@ -139,9 +133,8 @@ static void new_files_and_parents_get_the_given_owner(void **state)
                 strstr(COPY(.path = "/", .user = "nobody"), "\"nobody\", which is not") != NULL);
 }
 
-static void a_stream_has_directories_files_and_links(void **state)
+static void a_stream_has_directories_files_and_links(void **)
 {
-    (void)state;
     entry_add("dev/null", S_IFREG | 0600, "skipped", NULL);
     entry_add("d", S_IFDIR | 0711, "", NULL);
     entry_add("d/f", S_IFREG | 0600, "text\n", NULL);
@@ -152,9 +145,8 @@ static void a_stream_has_directories_files_and_links(void **state)
            "bin d etc l usr text 711:2000 600:2:2000");
 }
 
-static void a_failure_names_its_path(void **state)
+static void a_failure_names_its_path(void **)
 {
-    (void)state;
     assert_string_equal(COPY(.arg = WORDS("/none"), .path = "/"),
                         "cannot copy /none: No such file or directory");
     assert_string_equal(COPY(.op = "mkdir", .path = "/etc/passwd/a"),
@@ -168,9 +160,8 @@ static void a_failure_names_its_path(void **state)
     assert_string_equal(COPY(.path = "/"), "f is not a file, directory or link");
 }
 
-static void a_command_has_its_lists_within_those_of_the_runner(void **state)
+static void a_command_has_its_lists_within_those_of_the_runner(void **)
 {
-    (void)state;
     const pid_t pid = fork();
     if (pid == 0) {
         const struct exec_message m = {
@@ -216,9 +207,8 @@ static struct sources_digest digest_after(const char *script)
     return digest_of_sources(script, WORDS("app", "bin/u*"));
 }
 
-static void a_digest_changes_with_each_selected_file(void **state)
+static void a_digest_changes_with_each_selected_file(void **)
 {
-    (void)state;
     static const char *const changes[] = {
         "echo two >bin/uv", "chmod 755 bin/uv",       "touch bin/u",           "ln -sf uv app/link",
         "mkdir app/empty",  "mv app/sub/d app/sub/e", "mv app/sub/e app/e",    "chmod 750 app/sub",
@@ -234,18 +224,16 @@ static void a_digest_changes_with_each_selected_file(void **state)
     }
 }
 
-static void a_digest_ignores_times_inodes_and_other_files(void **state)
+static void a_digest_ignores_times_inodes_and_other_files(void **)
 {
-    (void)state;
     const struct sources_digest first = digest_after("true");
     assert_string_equal(digest_after("touch -d @5 bin/uv app app/sub").text, first.text);
     assert_string_equal(digest_after("touch app/a.log bin/other proc/q").text, first.text);
     assert_string_equal(digest_after("mv app old; cp -a old app").text, first.text);
 }
 
-static void a_digest_tells_one_match_from_several(void **state)
+static void a_digest_tells_one_match_from_several(void **)
 {
-    (void)state;
     const struct sources_digest single = digest_of_sources("mkdir o; touch o/a", WORDS("o/*"));
     const struct sources_digest several = digest_of_sources("touch o/a.log", WORDS("o/*"));
     assert_string_not_equal(several.text, single.text);

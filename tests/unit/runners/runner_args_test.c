@@ -39,18 +39,16 @@ static void expect_refused(const struct runner_recipe *r, enum status_code code,
     assert_int_equal(args.count, 99);
 }
 
-static void python_runs_isolated(void **state)
+static void python_runs_isolated(void **)
 {
-    (void)state;
     static const char *const words[] = {
         "/usr/bin/python3", "-I", "-B", "/opt/skep/skep_runner.py", "/app",
         "thumb.py:resize",  NULL};
     expect_args(&(struct runner_recipe){.runtime = "python", .handler = "thumb.py:resize"}, words);
 }
 
-static void c_programs_are_below_app(void **state)
+static void c_programs_are_below_app(void **)
 {
-    (void)state;
     static const char *const words[] = {"/app/hello", NULL};
     expect_args(&(struct runner_recipe){.runtime = "c", .handler = "./hello"}, words);
     expect_args(&(struct runner_recipe){.runtime = "c", .handler = "hello"}, words);
@@ -58,9 +56,8 @@ static void c_programs_are_below_app(void **state)
     expect_args(&(struct runner_recipe){.runtime = "c", .handler = "bin/..hello"}, deeper);
 }
 
-static void commands_stand_behind_the_runner(void **state)
+static void commands_stand_behind_the_runner(void **)
 {
-    (void)state;
     static const char *const command[] = {"./thumb", "-", ""};
     static const char *const words[] = {
         "/opt/skep/skep-command-runner", "--", "./thumb", "-", "", NULL};
@@ -69,18 +66,16 @@ static void commands_stand_behind_the_runner(void **state)
         words);
 }
 
-static void refuses_unknown_runtimes(void **state)
+static void refuses_unknown_runtimes(void **)
 {
-    (void)state;
     expect_refused(&(struct runner_recipe){.runtime = "cobol", .handler = "x"}, STATUS_INVALID,
                    "runtime: not python, c or command: \"cobol\"");
     expect_refused(&(struct runner_recipe){}, STATUS_INVALID,
                    "runtime: not python, c or command: \"\"");
 }
 
-static void refuses_python_handlers_of_another_form(void **state)
+static void refuses_python_handlers_of_another_form(void **)
 {
-    (void)state;
     static const char *const wrong[] = {"thumb.py",  ":f",         ".py:f",   "thumb:f",
                                         "thumb.py:", "thumb.py:2", "x.py:a.", "thumb.py:f()"};
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
@@ -89,9 +84,8 @@ static void refuses_python_handlers_of_another_form(void **state)
     }
 }
 
-static void refuses_paths_outside_the_code(void **state)
+static void refuses_paths_outside_the_code(void **)
 {
-    (void)state;
     static const char *const c[] = {"/bin/sh", "../x", "a/../../x", "a/..", "a/"};
     for (size_t i = 0; i < sizeof c / sizeof c[0]; i++) {
         expect_refused(&(struct runner_recipe){.runtime = "c", .handler = c[i]}, STATUS_INVALID,
@@ -104,9 +98,8 @@ static void refuses_paths_outside_the_code(void **state)
     }
 }
 
-static void refuses_what_does_not_go_together(void **state)
+static void refuses_what_does_not_go_together(void **)
 {
-    (void)state;
     static const char *const command[] = {"x"};
     static const char *const empty[] = {""};
     expect_refused(&(struct runner_recipe){"python", "a.py:f", command, 1, NULL, NULL, NULL, false},
@@ -122,9 +115,8 @@ static void refuses_what_does_not_go_together(void **state)
                    STATUS_INVALID, "handler: missing");
 }
 
-static void words_are_limited(void **state)
+static void words_are_limited(void **)
 {
-    (void)state;
     const char *command[RUNNER_ARGS_MAX];
     for (size_t i = 0; i < RUNNER_ARGS_MAX; i++) {
         command[i] = "x";
@@ -156,9 +148,8 @@ static void words_are_limited(void **state)
     runner_args_close(&args);
 }
 
-static void out_of_memory_leaves_nothing(void **state)
+static void out_of_memory_leaves_nothing(void **)
 {
-    (void)state;
     struct runner_recipe r = {.runtime = "python", .handler = "a.py:f"};
     for (unsigned n = 0; n < 7; n++) {
         struct runner_args args = {.count = 99};

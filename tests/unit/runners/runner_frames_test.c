@@ -40,9 +40,8 @@ static void both_ways(const struct runner_header *h, struct bytes golden)
     assert_true(bytes_equal(data, bytes_of("hi", 2)));
 }
 
-static void golden_bytes(void **state)
+static void golden_bytes(void **)
 {
-    (void)state;
     static const uint8_t golden[] = {
         3,    3,    14,   0,    2,    0,    0,    0,    0x08, 0x07, 0x06, 0x05, 0x04,
         0x03, 0x02, 0x01, 0x18, 0x17, 0x16, 0x15, 0x14, 0x13, 0x12, 0x11, 'h',  'i',
@@ -58,9 +57,8 @@ static void golden_bytes(void **state)
     both_ways(&h, bytes_of(golden, sizeof golden));
 }
 
-static void an_invocation_has_its_name_in_front(void **state)
+static void an_invocation_has_its_name_in_front(void **)
 {
-    (void)state;
     static const uint8_t golden[] = {
         2, 5, 0, 0, 18, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0,   0,
         0, 0, 0, 2, 1,  0, 0, 0, 0, 0, 0, 4, 3, 0, 0, 0, 0, 0, 0, 'h', 'i',
@@ -86,9 +84,8 @@ static void expect_refused(struct bytes from, const char *text)
     assert_int_equal(h.type, 99);
 }
 
-static void refuses_malformed_packets(void **state)
+static void refuses_malformed_packets(void **)
 {
-    (void)state;
     expect_refused(bytes_of(NULL, 0), "packet of 0 bytes is shorter than its header");
     struct bytes p = make(RUNNER_INVOKE, RUNNER_FLAG_FIRST, 1, "abc", 3);
     expect_refused(bytes_of(p.data, 23), "packet of 23 bytes is shorter than its header");
@@ -165,9 +162,8 @@ static void round_trip(size_t size, struct id128 invocation)
     round_trip_with(size, invocation, bytes_of(NULL, 0));
 }
 
-static void a_trace_survives_with_data_of_all_sizes(void **state)
+static void a_trace_survives_with_data_of_all_sizes(void **)
 {
-    (void)state;
     uint8_t trace[RUNNER_TRACE_BYTES_MAX];
     memset(trace, 'v', sizeof trace); /* As flags, it announces a scheduled time. */
     const size_t fits = RUNNER_PACKET_BYTES_MAX - RUNNER_HEADER_BYTES_MAX;
@@ -177,9 +173,8 @@ static void a_trace_survives_with_data_of_all_sizes(void **state)
     }
 }
 
-static void a_traced_packet_needs_a_name_and_a_trace_within_bounds(void **state)
+static void a_traced_packet_needs_a_name_and_a_trace_within_bounds(void **)
 {
-    (void)state;
     static const char why[] = "traced packet lacks its name or its trace";
     const uint8_t named = RUNNER_FLAG_FIRST | RUNNER_FLAG_NAMED;
     uint8_t data[RUNNER_NAME_BYTES + 2 + RUNNER_TRACE_BYTES_MAX + 1] = {1};
@@ -197,9 +192,8 @@ static void a_traced_packet_needs_a_name_and_a_trace_within_bounds(void **state)
                    why);
 }
 
-static void a_scheduled_time_travels_with_or_without_a_context(void **state)
+static void a_scheduled_time_travels_with_or_without_a_context(void **)
 {
-    (void)state;
     static const char parent[] = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
     uint8_t room[RUNNER_TRACE_BYTES_MAX];
     struct runner_trace t = {};
@@ -218,9 +212,8 @@ static void a_scheduled_time_travels_with_or_without_a_context(void **state)
     assert_true(bytes_equal(back.context, t.context));
 }
 
-static void frames_of_all_sizes_survive(void **state)
+static void frames_of_all_sizes_survive(void **)
 {
-    (void)state;
     static const size_t sizes[] = {0,
                                    1,
                                    RUNNER_PACKET_DATA_MAX - 1,
@@ -235,9 +228,8 @@ static void frames_of_all_sizes_survive(void **state)
     }
 }
 
-static void a_frame_over_the_limit_is_not_sent(void **state)
+static void a_frame_over_the_limit_is_not_sent(void **)
 {
-    (void)state;
     struct runner_frame frame = {.data = {packet, RUNNER_FRAME_BYTES_MAX + 1}};
     struct runner_split split = {.sent = 99};
     struct errmsg msg = {};
@@ -245,9 +237,8 @@ static void a_frame_over_the_limit_is_not_sent(void **state)
     assert_int_equal(split.sent, 99);
 }
 
-static void a_frame_over_the_limit_is_dropped(void **state)
+static void a_frame_over_the_limit_is_dropped(void **)
 {
-    (void)state;
     static const uint8_t block[RUNNER_PACKET_DATA_MAX];
     struct runner_frames f = {};
     struct runner_frame out = {};
@@ -265,9 +256,8 @@ static void a_frame_over_the_limit_is_dropped(void **state)
     runner_frames_close(&f);
 }
 
-static void frames_may_interleave(void **state)
+static void frames_may_interleave(void **)
 {
-    (void)state;
     struct runner_frames f = {};
     struct runner_frame out = {};
     uint8_t begin = RUNNER_FLAG_FIRST | RUNNER_FLAG_MORE;
@@ -282,9 +272,8 @@ static void frames_may_interleave(void **state)
     runner_frames_close(&f);
 }
 
-static void a_first_packet_drops_the_unfinished_frame(void **state)
+static void a_first_packet_drops_the_unfinished_frame(void **)
 {
-    (void)state;
     struct runner_frames f = {};
     struct runner_frame out = {};
     uint8_t begin = RUNNER_FLAG_FIRST | RUNNER_FLAG_MORE;
@@ -299,9 +288,8 @@ static void a_first_packet_drops_the_unfinished_frame(void **state)
     runner_frames_close(&f);
 }
 
-static void a_tail_without_a_head_is_refused(void **state)
+static void a_tail_without_a_head_is_refused(void **)
 {
-    (void)state;
     struct runner_frames f = {};
     struct runner_frame out = {.id = 42};
     bool complete = false;
@@ -315,9 +303,8 @@ static void a_tail_without_a_head_is_refused(void **state)
     assert_int_equal(f.open_count, 0);
 }
 
-static void the_oldest_unfinished_frame_makes_room(void **state)
+static void the_oldest_unfinished_frame_makes_room(void **)
 {
-    (void)state;
     struct runner_frames f = {};
     struct runner_frame out = {};
     uint8_t begin = RUNNER_FLAG_FIRST | RUNNER_FLAG_MORE;
@@ -337,9 +324,8 @@ static void the_oldest_unfinished_frame_makes_room(void **state)
     runner_frames_close(&f);
 }
 
-static void unfinished_frames_share_the_bytes_of_one(void **state)
+static void unfinished_frames_share_the_bytes_of_one(void **)
 {
-    (void)state;
     static const uint8_t block[RUNNER_PACKET_DATA_MAX];
     struct runner_frames f = {};
     struct runner_frame out = {};
@@ -364,9 +350,8 @@ static void unfinished_frames_share_the_bytes_of_one(void **state)
     runner_frames_close(&f);
 }
 
-static void an_unfinished_frame_can_be_dropped(void **state)
+static void an_unfinished_frame_can_be_dropped(void **)
 {
-    (void)state;
     struct runner_frames f = {};
     struct runner_frame out = {};
     uint8_t begin = RUNNER_FLAG_FIRST | RUNNER_FLAG_MORE;
@@ -378,9 +363,8 @@ static void an_unfinished_frame_can_be_dropped(void **state)
     runner_frames_close(&f);
 }
 
-static void out_of_memory_drops_the_frame_and_no_other(void **state)
+static void out_of_memory_drops_the_frame_and_no_other(void **)
 {
-    (void)state;
     struct runner_frames f = {};
     struct runner_frame out = {};
     uint8_t begin = RUNNER_FLAG_FIRST | RUNNER_FLAG_MORE;

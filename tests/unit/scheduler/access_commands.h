@@ -75,9 +75,8 @@ static inline uint32_t rights(const char *user, const char *scope)
     return access_rights(access_user_find(&catalog.access, user), &s, now_ms);
 }
 
-static inline int setup_off(void **state)
+static inline int setup_off(void **)
 {
-    (void)state;
     now_ms = UINT64_C(1700000000000);
     IS(OK, AS("", CLUSTER_VERSION, cluster_version, .version = ACCESS_TEST_VERSION));
     return 0;
@@ -97,9 +96,8 @@ static inline int setup(void **state)
 }
 
 /* Whatever a test has made comes through a snapshot unchanged. */
-static inline int teardown(void **state)
+static inline int teardown(void **)
 {
-    (void)state;
     struct arena a = {};
     struct state s;
     struct catalog copy = {};

@@ -77,9 +77,8 @@ static void set(const char *key)
     IS(OK, AS("alice", SETTING, setting, .key = key, .value = "1"));
 }
 
-static void a_revocation_ends_the_join_tokens_by_and_for_the_user(void **state)
+static void a_revocation_ends_the_join_tokens_by_and_for_the_user(void **)
 {
-    (void)state;
     IS(OK, invite("sam", "own", "sam", ""));
     IS(OK, invite("sam", "puppet", "", ""));
     IS(OK, invite("alice", "for", "sam", ""));
@@ -98,18 +97,16 @@ static void a_revocation_ends_the_join_tokens_by_and_for_the_user(void **state)
     IS(OK, join("other", "bob"));
 }
 
-static void a_revoked_serial_ends_the_join_tokens_made_with_it(void **state)
+static void a_revoked_serial_ends_the_join_tokens_made_with_it(void **)
 {
-    (void)state;
     IS(OK, AS("sam", TOKEN_CREATE, token_create, .id = "1", .role = "user", .name = "sam",
               .expires_ms = now_ms + HOUR_MS, .family = FAMILY));
     IS(OK, ca_revoke(SERIAL));
     IS(DENIED, join("1", "sam"));
 }
 
-static void a_suspension_ends_join_tokens_for_good(void **state)
+static void a_suspension_ends_join_tokens_for_good(void **)
 {
-    (void)state;
     IS(OK, invite("sam", "by", "bob", ""));
     IS(OK, invite("alice", "for", "sam", ""));
     IS(OK, change("alice", "sam", USER_SUSPEND));
@@ -119,9 +116,8 @@ static void a_suspension_ends_join_tokens_for_good(void **state)
     IS(DENIED, join("for", "sam"));
 }
 
-static void a_join_token_does_not_return_with_its_creators_right(void **state)
+static void a_join_token_does_not_return_with_its_creators_right(void **)
 {
-    (void)state;
     IS(OK, grant("alice", "tim", "security", "cluster", 5));
     IS(OK, invite("tim", "expired", "", ""));
     IS(OK, invite("sam", "revoked", "", ""));
@@ -133,9 +129,8 @@ static void a_join_token_does_not_return_with_its_creators_right(void **state)
     IS(DENIED, join("revoked", "bob"));
 }
 
-static void a_successor_namespace_gets_no_join_token_use_or_token_setting(void **state)
+static void a_successor_namespace_gets_no_join_token_use_or_token_setting(void **)
 {
-    (void)state;
     IS(OK, invite("alice", "1", "oleg", "developer@a"));
     IS(OK, invite("alice", "2", "oleg", "developer@a/f"));
     IS(OK, invite("alice", "3", "oleg", "developer@ab"));
@@ -156,9 +151,8 @@ static void a_successor_namespace_gets_no_join_token_use_or_token_setting(void *
     assert_int_equal(rights("oleg", "a/f"), 0);
 }
 
-static void a_token_without_a_name_cannot_take_a_holders_name(void **state)
+static void a_token_without_a_name_cannot_take_a_holders_name(void **)
 {
-    (void)state;
     IS(OK, invite("alice", "1", "kim", "viewer@a"));
     IS(OK, join("1", "kim"));
     IS(OK, unbind("alice", "kim"));
@@ -172,9 +166,8 @@ static void a_token_without_a_name_cannot_take_a_holders_name(void **state)
     IS(OK, join("2", "kim2"));
 }
 
-static void a_newcomer_ends_what_the_former_holder_has(void **state)
+static void a_newcomer_ends_what_the_former_holder_has(void **)
 {
-    (void)state;
     seen("olga", "cluster", "");
     IS(OK, fresh_token("olga", "ci", "a"));
     IS(OK, invite("alice", "second-machine", "olga", ""));
@@ -188,9 +181,8 @@ static void a_newcomer_ends_what_the_former_holder_has(void **state)
     assert_null(catalog.access.tokens);
 }
 
-static void an_unseen_former_holder_is_refused_by_the_certificates_date(void **state)
+static void an_unseen_former_holder_is_refused_by_the_certificates_date(void **)
 {
-    (void)state;
     IS(OK, invite("alice", "1", "", "owner@a"));
     IS(OK, join_signed("1", "kim"));
     assert_null(catalog.revoked);
@@ -203,9 +195,8 @@ static void an_unseen_former_holder_is_refused_by_the_certificates_date(void **s
     IS(OK, access_certificate_check(u, &who, &said).code);
 }
 
-static void at_the_limit_the_oldest_holder_without_a_binding_is_forgotten(void **state)
+static void at_the_limit_the_oldest_holder_without_a_binding_is_forgotten(void **)
 {
-    (void)state;
     for (unsigned i = 0; HASH_COUNT(catalog.access.users) < namespaces_users_max(&catalog); i++) {
         char name[16];
         (void)snprintf(name, sizeof name, "u%u", i);
@@ -219,9 +210,8 @@ static void at_the_limit_the_oldest_holder_without_a_binding_is_forgotten(void *
     assert_int_equal(HASH_COUNT(catalog.access.users), namespaces_users_max(&catalog));
 }
 
-static void removing_a_user_leaves_nothing_to_the_name(void **state)
+static void removing_a_user_leaves_nothing_to_the_name(void **)
 {
-    (void)state;
     IS(OK, fresh_token("olga", "ci", "a"));
     IS(OK, invite("alice", "1", "olga", ""));
     set("tenant.olga.running");
@@ -239,9 +229,8 @@ static void removing_a_user_leaves_nothing_to_the_name(void **state)
     assert_int_equal(rights("olga", "a"), 0);
 }
 
-static void an_api_token_has_no_more_than_its_creator(void **state)
+static void an_api_token_has_no_more_than_its_creator(void **)
 {
-    (void)state;
     IS(OK, fresh_token("olga", "ci", "a"));
     const uint32_t all = token_rights("token.ci");
     IS(OK, change("sam", "olga", USER_SUSPEND));
@@ -262,9 +251,8 @@ static void an_api_token_has_no_more_than_its_creator(void **state)
     assert_null(catalog.access.tokens);
 }
 
-static void an_upgrade_stops_no_token_but_a_later_loss_does(void **state)
+static void an_upgrade_stops_no_token_but_a_later_loss_does(void **)
 {
-    (void)state;
     IS(OK, grant("alice", "gone", "owner", "a", 0));
     IS(OK, fresh_token("gone", "orphan", "a"));
     IS(OK, fresh_token("olga", "ci", "a"));
@@ -275,9 +263,8 @@ static void an_upgrade_stops_no_token_but_a_later_loss_does(void **state)
     assert_int_equal(token_rights("token.ci"), 0);
 }
 
-static void an_upgrade_stops_no_token_of_a_user_who_left(void **state)
+static void an_upgrade_stops_no_token_of_a_user_who_left(void **)
 {
-    (void)state;
     IS(OK, grant("alice", "gone", "owner", "a", 0));
     IS(OK, fresh_token("gone", "orphan", "a"));
     IS(OK, unbind("alice", "gone"));
@@ -297,9 +284,8 @@ static void an_upgrade_stops_no_token_of_a_user_who_left(void **state)
     assert_int_equal(token_rights("token.orphan"), 0);
 }
 
-static void a_token_from_an_emergency_outlasts_the_hour(void **state)
+static void a_token_from_an_emergency_outlasts_the_hour(void **)
 {
-    (void)state;
     IS(OK, change("alice", "safe", USER_EMERGENCY));
     IS(OK, AS("safe", ACCESS_EMERGENCY, access_emergency, .reason = "fire"));
     now_ms += ACCESS_EMERGENCY_MS - 1;
@@ -312,9 +298,8 @@ static void a_token_from_an_emergency_outlasts_the_hour(void **state)
     assert_null(catalog.access.tokens);
 }
 
-static void a_revocation_names_the_users_who_got_access_from_the_user(void **state)
+static void a_revocation_names_the_users_who_got_access_from_the_user(void **)
 {
-    (void)state;
     IS(OK, invite("sam", "1", "", ""));
     IS(OK, join("1", "alias"));
     IS(OK, grant("alice", "alias", "security", "cluster", 0));
@@ -335,9 +320,8 @@ static void a_revocation_names_the_users_who_got_access_from_the_user(void **sta
     assert_in_range(strlen(said.text), 0, REASON_BYTES_MAX - 1);
 }
 
-static void a_newcomer_never_shares_the_former_holders_family(void **state)
+static void a_newcomer_never_shares_the_former_holders_family(void **)
 {
-    (void)state;
     IS(OK, change("alice", "olga", USER_REMOVE));
     IS(OK, invite("alice", "1", "olga", "viewer@a"));
     IS(OK, join_signed("1", "olga"));
@@ -347,9 +331,8 @@ static void a_newcomer_never_shares_the_former_holders_family(void **state)
     assert_int_equal(rights("olga", "a"), 0);
 }
 
-static void version_5_applies_as_it_did(void **state)
+static void version_5_applies_as_it_did(void **)
 {
-    (void)state;
     IS(OK, invite("sam", "1", "sam", ""));
     IS(OK, fresh_token("olga", "ci", "a"));
     IS(EXISTS, fresh_token("alice", "ci", "ab"));
@@ -364,9 +347,8 @@ static void version_5_applies_as_it_did(void **state)
     assert_null(catalog.access.token_users);
 }
 
-static void token_names_are_per_namespace_and_user_names_stay_there(void **state)
+static void token_names_are_per_namespace_and_user_names_stay_there(void **)
 {
-    (void)state;
     IS(OK, fresh_token("olga", "ci", "a"));
     IS(EXISTS, fresh_token("olga", "ci", "a/f"));
     IS(OK, fresh_token("alice", "ci", "ab"));
@@ -385,9 +367,8 @@ static void token_names_are_per_namespace_and_user_names_stay_there(void **state
     assert_int_equal(HASH_COUNT(catalog.access.tokens), 3);
 }
 
-static void at_the_limit_the_oldest_token_user_is_released_without_its_settings(void **state)
+static void at_the_limit_the_oldest_token_user_is_released_without_its_settings(void **)
 {
-    (void)state;
     set("tenant.token.t0.running");
     for (unsigned i = 0; i <= ACCESS_TOKEN_USERS_MAX; i++) {
         char name[16];
@@ -400,9 +381,8 @@ static void at_the_limit_the_oldest_token_user_is_released_without_its_settings(
     assert_null(catalog_setting_find(&catalog, "tenant.token.t0.running", NULL));
 }
 
-static void a_temporary_owner_cannot_depose_a_lasting_owner(void **state)
+static void a_temporary_owner_cannot_depose_a_lasting_owner(void **)
 {
-    (void)state;
     IS(OK, grant("olga", "tim", "owner", "a", HOUR_MS));
     IS(OK, grant("olga", "bob", "viewer", "a", 0));
     IS(OK, grant("alice", "sue", "security", "cluster", HOUR_MS));
@@ -413,9 +393,8 @@ static void a_temporary_owner_cannot_depose_a_lasting_owner(void **state)
     IS(OK, unbind("tim", "tim"));
 }
 
-static void leaving_enforce_needs_a_declared_emergency(void **state)
+static void leaving_enforce_needs_a_declared_emergency(void **)
 {
-    (void)state;
     IS(OK, change("alice", "alice", USER_EMERGENCY));
     IS(DENIED, AS("alice", ACCESS_MODE, access_mode, .mode = ACCESS_OFF));
     IS(OK, AS("alice", ACCESS_EMERGENCY, access_emergency, .reason = "fire"));
@@ -435,9 +414,8 @@ static void note_unchecked(void *data, const struct access_unchecked *found)
                                           : found->emergency->name);
 }
 
-static void a_review_lists_what_was_granted_without_the_right(void **state)
+static void a_review_lists_what_was_granted_without_the_right(void **)
 {
-    (void)state;
     struct text roots[] = {{"alice"}};
     char all[ERRMSG_BYTES_MAX] = "";
     finalize();
@@ -463,9 +441,8 @@ static void a_review_lists_what_was_granted_without_the_right(void **state)
     assert_int_equal(token_rights("token.bad"), 0);
 }
 
-static void a_restore_keeps_token_users(void **state)
+static void a_restore_keeps_token_users(void **)
 {
-    (void)state;
     struct state_api_token old = {.name = "token.ci",
                                   .role = "invoker",
                                   .scope = "c",
@@ -483,9 +460,8 @@ static uint64_t ci_since_ms(void)
     return access_token_find(&catalog.access, "token.ci")->since_ms;
 }
 
-static void only_its_creator_takes_over_the_invocations_of_an_expired_token(void **state)
+static void only_its_creator_takes_over_the_invocations_of_an_expired_token(void **)
 {
-    (void)state;
     IS(OK, fresh_token("olga", "ci", "a"));
     IS(OK, AS("", CLUSTER_VERSION, cluster_version, .version = VERSION_LATEST));
     now_ms += HOUR_MS;
@@ -496,9 +472,8 @@ static void only_its_creator_takes_over_the_invocations_of_an_expired_token(void
     assert_int_equal(ci_since_ms(), now_ms);
 }
 
-static void a_token_that_a_restore_left_out_has_one_successor(void **state)
+static void a_token_that_a_restore_left_out_has_one_successor(void **)
 {
-    (void)state;
     struct state_api_token old[3];
     const char *const names[] = {"token.ci", "token.early", "token.never"};
     for (size_t i = 0; i < 3; i++) {

@@ -108,9 +108,8 @@ static enum status_code unbind(const char *name)
     return AS("alice", BINDING_END, binding_end, .id = user(name)->holdings->bindings->id);
 }
 
-static void an_invitation_creates_a_user_once(void **state)
+static void an_invitation_creates_a_user_once(void **)
 {
-    (void)state;
     const struct digest kim = admit("olga", "kim", "developer", "a");
     assert_string_equal(holder(kim), "kim");
     assert_string_equal(holder(offered), "");
@@ -124,9 +123,8 @@ static void an_invitation_creates_a_user_once(void **state)
     assert_string_equal(holder(kim), "");
 }
 
-static void a_removal_ends_the_login_and_the_open_invitation(void **state)
+static void a_removal_ends_the_login_and_the_open_invitation(void **)
 {
-    (void)state;
     const struct digest kim = admit("olga", "kim", "developer", "a");
     IS(OK, offer("alice", "kim", "viewer", "ab"));
     SAID("user kim exists");
@@ -136,9 +134,8 @@ static void a_removal_ends_the_login_and_the_open_invitation(void **state)
     assert_int_equal(rights("kim", "a"), 0);
 }
 
-static void a_removed_name_returns_only_by_access_change_and_inherits_nothing(void **state)
+static void a_removed_name_returns_only_by_access_change_and_inherits_nothing(void **)
 {
-    (void)state;
     (void)admit("olga", "kim", "developer", "a");
     IS(OK, change("sam", "kim", USER_REMOVE));
     IS(DENIED, offer("olga", "kim", "viewer", "a"));
@@ -148,9 +145,8 @@ static void a_removed_name_returns_only_by_access_change_and_inherits_nothing(vo
     assert_non_null(catalog_revoked_find(&catalog, "user", "kim"));
 }
 
-static void removing_the_inviter_voids_only_open_invitations(void **state)
+static void removing_the_inviter_voids_only_open_invitations(void **)
 {
-    (void)state;
     const struct digest kim = admit("olga", "kim", "developer", "a");
     (void)admit("olga", "ann", "developer", "a");
     IS(OK, replace("olga", "ann", "a"));
@@ -166,9 +162,8 @@ static void removing_the_inviter_voids_only_open_invitations(void **state)
     assert_true(rights("kim", "a") & MAY(FUNCTION_DEPLOY));
 }
 
-static void an_existing_name_needs_the_right_to_grant_all_of_its_roles(void **state)
+static void an_existing_name_needs_the_right_to_grant_all_of_its_roles(void **)
 {
-    (void)state;
     IS(OK, grant("alice", "dana", "developer", "a", 0));
     IS(OK, grant("alice", "otto", "developer", "ab", 0));
     IS(OK, change("alice", "safe", USER_EMERGENCY));
@@ -186,9 +181,8 @@ static void an_existing_name_needs_the_right_to_grant_all_of_its_roles(void **st
     IS(DENIED, accept_offer());
 }
 
-static void an_owner_cannot_take_the_name_of_a_certificate(void **state)
+static void an_owner_cannot_take_the_name_of_a_certificate(void **)
 {
-    (void)state;
     IS(OK, invite("alice", "1", "carl", ""));
     IS(OK, join("1", "carl"));
     IS(OK, grant("olga", "carl", "viewer", "a", 0));
@@ -198,9 +192,8 @@ static void an_owner_cannot_take_the_name_of_a_certificate(void **state)
     assert_non_null(catalog_revoked_find(&catalog, "user", "carl"));
 }
 
-static void a_join_ends_the_login_that_somebody_else_gave_to_the_name(void **state)
+static void a_join_ends_the_login_that_somebody_else_gave_to_the_name(void **)
 {
-    (void)state;
     const struct digest otto = admit("olga", "otto", "owner", "a");
     IS(OK, offer("otto", "later", "viewer", "a"));
     const struct digest spare = offered;
@@ -214,9 +207,8 @@ static void a_join_ends_the_login_that_somebody_else_gave_to_the_name(void **sta
     assert_string_equal(holder(kim), "kim");
 }
 
-static void an_invited_owner_invites_and_grants_within_her_own_term(void **state)
+static void an_invited_owner_invites_and_grants_within_her_own_term(void **)
 {
-    (void)state;
     (void)admit("alice", "ann", "owner", "a");
     assert_string_equal(holder(admit("ann", "bob", "developer", "a")), "bob");
     IS(OK, grant("ann", "carl", "invoker", "a", 0));
@@ -231,9 +223,8 @@ static void an_invited_owner_invites_and_grants_within_her_own_term(void **state
     assert_int_equal(rights("tim", "a"), 0);
 }
 
-static void a_revoked_login_takes_its_binding_and_leaves_nothing_to_the_name(void **state)
+static void a_revoked_login_takes_its_binding_and_leaves_nothing_to_the_name(void **)
 {
-    (void)state;
     const struct digest kim = admit("olga", "kim", "owner", "a");
     IS(OK, revoke_token("olga", "kim"));
     assert_string_equal(holder(kim), "");
@@ -243,9 +234,8 @@ static void a_revoked_login_takes_its_binding_and_leaves_nothing_to_the_name(voi
     assert_int_equal(user("kim")->since_ms, now_ms);
 }
 
-static void a_replacement_keeps_the_user_and_brings_back_no_exchanged_role(void **state)
+static void a_replacement_keeps_the_user_and_brings_back_no_exchanged_role(void **)
 {
-    (void)state;
     const struct digest first = admit("olga", "kim", "owner", "a");
     const uint64_t since_ms = user("kim")->since_ms;
     IS(OK, unbind("kim"));
@@ -259,9 +249,8 @@ static void a_replacement_keeps_the_user_and_brings_back_no_exchanged_role(void 
     assert_int_equal(user("kim")->since_ms, since_ms);
 }
 
-static void only_the_inviter_renews_an_expired_user_by_a_new_invitation(void **state)
+static void only_the_inviter_renews_an_expired_user_by_a_new_invitation(void **)
 {
-    (void)state;
     const char *inviters[] = {"olga", "olga", "alice"};
     uint64_t since_ms[3];
     for (size_t i = 0; i < 3; i++) {
@@ -274,9 +263,8 @@ static void only_the_inviter_renews_an_expired_user_by_a_new_invitation(void **s
     assert_true(since_ms[2] > since_ms[1]);
 }
 
-static void a_replacement_extends_a_limited_role_and_leaves_it_limited(void **state)
+static void a_replacement_extends_a_limited_role_and_leaves_it_limited(void **)
 {
-    (void)state;
     IS(OK, offer_for("olga", "kim", "developer", "a", LOGIN_MS, false));
     IS(OK, accept_offer());
     now_ms += LOGIN_MS;
@@ -285,18 +273,16 @@ static void a_replacement_extends_a_limited_role_and_leaves_it_limited(void **st
     assert_int_equal(user("kim")->holdings->bindings->until_ms, now_ms + LOGIN_MS);
 }
 
-static void a_temporary_owner_cannot_depose_an_invited_owner(void **state)
+static void a_temporary_owner_cannot_depose_an_invited_owner(void **)
 {
-    (void)state;
     const struct digest ann = admit("alice", "ann", "owner", "a");
     IS(OK, grant("alice", "tim", "owner", "a", HOUR_MS));
     IS(DENIED, revoke_token("tim", "ann"));
     assert_string_equal(holder(ann), "ann");
 }
 
-static void a_link_to_single_sign_on_ends_the_login(void **state)
+static void a_link_to_single_sign_on_ends_the_login(void **)
 {
-    (void)state;
     const struct digest kim = admit("olga", "kim", "developer", "a");
     struct pair options[] = {{"issuer", "https://id.example", 0}, {"client", "skep", 0}};
     IS(OK, AS("alice", SSO_SET, sso_set, .options = options, .options_count = 2));
@@ -305,9 +291,8 @@ static void a_link_to_single_sign_on_ends_the_login(void **state)
     IS(DENIED, offer("alice", "kim", "developer", "a"));
 }
 
-static void a_login_outlasts_its_namespace_if_the_user_has_another_role(void **state)
+static void a_login_outlasts_its_namespace_if_the_user_has_another_role(void **)
 {
-    (void)state;
     const struct digest kim = admit("olga", "kim", "developer", "a");
     const struct digest bob = admit("olga", "bob", "developer", "a");
     IS(OK, grant("alice", "kim", "invoker", "ab", 0));
@@ -322,9 +307,8 @@ static void kim_count(void *count, const struct review_item *item)
     *(unsigned *)count += strcmp(name, "kim") == 0 && item->due_ms != 0;
 }
 
-static void an_invited_root_is_reviewed_once_and_cannot_keep_the_cluster(void **state)
+static void an_invited_root_is_reviewed_once_and_cannot_keep_the_cluster(void **)
 {
-    (void)state;
     (void)admit("alice", "kim", "root", "cluster");
     unsigned count = 0;
     access_reviews_each(&catalog, now_ms, kim_count, &count);
@@ -332,9 +316,8 @@ static void an_invited_root_is_reviewed_once_and_cannot_keep_the_cluster(void **
     assert_int_equal(access_keepers(&catalog), 1);
 }
 
-static void an_invitation_is_no_way_around_gvisor(void **state)
+static void an_invitation_is_no_way_around_gvisor(void **)
 {
-    (void)state;
     const struct function_spec spec = {.name = "a/f", .isolation = "cell"};
     (void)admit("olga", "ann", "owner", "a");
     (void)admit("ann", "bob", "developer", "a");
@@ -350,9 +333,8 @@ static void an_invitation_is_no_way_around_gvisor(void **state)
 
 /* ---- Invitations of release 0.2.0 ---- */
 
-static void an_earlier_login_is_suspended_and_removed_by_its_name(void **state)
+static void an_earlier_login_is_suspended_and_removed_by_its_name(void **)
 {
-    (void)state;
     const struct digest kim = admit_earlier("olga", "kim", "a");
     IS(OK, token("olga", "ci", "invoker", "a"));
     struct state_use use = {.user = "token.ci", .scope = "", .permission = "", .time_ms = now_ms};
@@ -371,9 +353,8 @@ static void an_earlier_login_is_suspended_and_removed_by_its_name(void **state)
     assert_non_null(access_token_find(&catalog.access, "token.ci"));
 }
 
-static void the_upgrade_completes_an_earlier_removal_and_suspension(void **state)
+static void the_upgrade_completes_an_earlier_removal_and_suspension(void **)
 {
-    (void)state;
     const struct digest kim = admit_earlier("olga", "kim", "a");
     const struct digest bob = admit_earlier("olga", "bob", "a");
     IS(OK, change("sam", "kim", USER_REMOVE));
@@ -384,9 +365,8 @@ static void the_upgrade_completes_an_earlier_removal_and_suspension(void **state
     assert_int_equal(token_rights(bob), 0);
 }
 
-static void a_replaced_earlier_login_becomes_a_user_with_its_settings(void **state)
+static void a_replaced_earlier_login_becomes_a_user_with_its_settings(void **)
 {
-    (void)state;
     (void)admit_earlier("olga", "kim", "a");
     const uint64_t since_ms = access_token_find(&catalog.access, "token.kim")->since_ms;
     IS(OK, catalog_setting_put(&catalog, "tenant.token.kim.isolation", "gvisor", &said).code);
@@ -399,9 +379,8 @@ static void a_replaced_earlier_login_becomes_a_user_with_its_settings(void **sta
     assert_string_equal(catalog_setting_find(&catalog, "tenant.kim.isolation", ""), "gvisor");
 }
 
-static void earlier_logins_of_one_name_never_become_one_user(void **state)
+static void earlier_logins_of_one_name_never_become_one_user(void **)
 {
-    (void)state;
     (void)admit_earlier("olga", "kim", "a");
     (void)admit_earlier("alice", "kim", "ab");
     (void)admit_earlier("alice", "bob", "ab");
@@ -416,9 +395,8 @@ static void earlier_logins_of_one_name_never_become_one_user(void **state)
     assert_int_equal(rights("kim", "a"), 0);
 }
 
-static void an_earlier_invitation_creates_a_user_but_takes_no_name(void **state)
+static void an_earlier_invitation_creates_a_user_but_takes_no_name(void **)
 {
-    (void)state;
     IS(OK, offer_for("olga", "kim", "developer", "a", 0, false));
     IS(OK, accept_offer());
     assert_string_equal(holder(login), "kim");

@@ -55,9 +55,8 @@ static enum status_code keep(const char *by, uint64_t id, const char *user, bool
               .alone = alone);
 }
 
-static void the_readers_come_with_the_version_and_yield_to_a_custom_role(void **state)
+static void the_readers_come_with_the_version_and_yield_to_a_custom_role(void **)
 {
-    (void)state;
     IS(NOT_FOUND, grant("olga", "otto", "payload-reader", "a", HOUR_MS));
     IS(OK, role_put("log-reader", "function.call"));
     IS(OK, grant("olga", "otto", "log-reader", "a", 0));
@@ -74,9 +73,8 @@ static void the_readers_come_with_the_version_and_yield_to_a_custom_role(void **
     SAID("skep access grant bob developer --in a");
 }
 
-static void cluster_wide_roles_and_tokens_lose_the_data_of_a_private_namespace(void **state)
+static void cluster_wide_roles_and_tokens_lose_the_data_of_a_private_namespace(void **)
 {
-    (void)state;
     upgrade();
     IS(OK, token("alice", "wide", "developer", "cluster"));
     IS(DENIED, set("sam", "yes", ""));
@@ -95,9 +93,8 @@ static void cluster_wide_roles_and_tokens_lose_the_data_of_a_private_namespace(v
     assert_string_equal(opened(), "");
 }
 
-static void each_way_in_of_an_outsider_is_an_opening(void **state)
+static void each_way_in_of_an_outsider_is_an_opening(void **)
 {
-    (void)state;
     upgrade();
     IS(OK, role_put("support", "function.read"));
     IS(OK, set("olga", "yes", ""));
@@ -134,9 +131,8 @@ static enum status_code deploy(const char *isolation, uint8_t revision)
     return AS("olga", DEPLOY, deploy, .spec = &spec, .revision = {{revision}});
 }
 
-static void a_namespace_that_requires_gvisor_has_no_current_cell(void **state)
+static void a_namespace_that_requires_gvisor_has_no_current_cell(void **)
 {
-    (void)state;
     upgrade();
     IS(OK, deploy("", 1));
     IS(CONFLICT, set("olga", "", "yes"));
@@ -149,9 +145,8 @@ static void a_namespace_that_requires_gvisor_has_no_current_cell(void **state)
     IS(OK, AS("olga", FUNCTION_DELETE, function_delete, .name = "a/f"));
 }
 
-static void a_backup_keeps_the_switches(void **state)
+static void a_backup_keeps_the_switches(void **)
 {
-    (void)state;
     upgrade();
     IS(OK, set("olga", "yes", "yes"));
     struct arena arena = {};
@@ -166,9 +161,8 @@ static void a_backup_keeps_the_switches(void **state)
     arena_close(&arena);
 }
 
-static void the_first_review_is_due_a_period_after_the_upgrade(void **state)
+static void the_first_review_is_due_a_period_after_the_upgrade(void **)
 {
-    (void)state;
     now_ms += 1000 * DAY_MS;
     assert_int_equal(access_reviews_overdue(&catalog, now_ms), 0);
     upgrade();
@@ -183,9 +177,8 @@ static void the_first_review_is_due_a_period_after_the_upgrade(void **state)
     assert_int_equal(access_reviews_overdue(&catalog, now_ms + DAY_MS), 4);
 }
 
-static void nobody_confirms_or_renews_their_own_while_another_can(void **state)
+static void nobody_confirms_or_renews_their_own_while_another_can(void **)
 {
-    (void)state;
     upgrade();
     IS(OK, AS("olga", API_TOKEN_PUT, api_token_put, .name = "ci", .role = "invoker", .scope = "a",
               .hash = {{1}}, .for_ms = 100 * DAY_MS));
@@ -208,9 +201,8 @@ static void nobody_confirms_or_renews_their_own_while_another_can(void **state)
     assert_int_equal(access_reviews_overdue(&catalog, now_ms), 3);
 }
 
-static void a_record_belongs_to_the_namespace_that_it_is_about(void **state)
+static void a_record_belongs_to_the_namespace_that_it_is_about(void **)
 {
-    (void)state;
     static const char *const rows[][4] = {
         {"logs", "shop/f", "binding=4", "shop"},
         {"outcome_query", "shop/f v-1", "", "shop"},

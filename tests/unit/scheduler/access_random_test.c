@@ -837,9 +837,8 @@ static void sequence_begin(void)
     m.user[ADMIN].break_glass = true;
 }
 
-static void rights_and_contents_follow_the_model(void **state)
+static void rights_and_contents_follow_the_model(void **)
 {
-    (void)state;
     static const struct {
         bool (*take)(void);
         unsigned weight;

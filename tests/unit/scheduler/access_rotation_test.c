@@ -28,9 +28,8 @@ static int setup_token(void **state)
     return 0;
 }
 
-static void both_values_are_one_user_until_the_overlap_ends(void **state)
+static void both_values_are_one_user_until_the_overlap_ends(void **)
 {
-    (void)state;
     IS(OK, AS("alice", SETTING, setting, .key = "tenant.token.ci.running", .value = "1"));
     now_ms += MINUTE_MS;
     IS(OK, rotate("olga", 1, MINUTE_MS));
@@ -44,9 +43,8 @@ static void both_values_are_one_user_until_the_overlap_ends(void **state)
     assert_non_null(catalog_setting_find(&catalog, "tenant.token.ci.running", NULL));
 }
 
-static void an_overlap_extends_no_value(void **state)
+static void an_overlap_extends_no_value(void **)
 {
-    (void)state;
     now_ms += HOUR_MS - 1;
     IS(OK, rotate("olga", 1, HOUR_MS));
     now_ms++;
@@ -56,9 +54,8 @@ static void an_overlap_extends_no_value(void **state)
     assert_true(!works(1) && works(2));
 }
 
-static void further_rotations_keep_older_values_up_to_a_limit(void **state)
+static void further_rotations_keep_older_values_up_to_a_limit(void **)
 {
-    (void)state;
     for (uint8_t hash = 1; hash < (uint8_t)ACCESS_TOKEN_VALUES_MAX; hash++) {
         IS(OK, rotate("olga", hash, MINUTE_MS));
     }
@@ -69,9 +66,8 @@ static void further_rotations_keep_older_values_up_to_a_limit(void **state)
     assert_null(value(9)->older);
 }
 
-static void a_refused_rotation_changes_nothing(void **state)
+static void a_refused_rotation_changes_nothing(void **)
 {
-    (void)state;
     IS(EXISTS, rotate("olga", FIRST, 0));
     IS(INVALID, rotate("olga", 0, 0));
     IS(INVALID, rotate("olga", 1, UINT64_MAX));
@@ -86,9 +82,8 @@ static void a_refused_rotation_changes_nothing(void **state)
     assert_true(works(FIRST) && !works(1));
 }
 
-static void each_value_depends_on_its_own_creator(void **state)
+static void each_value_depends_on_its_own_creator(void **)
 {
-    (void)state;
     IS(OK, change("alice", "olga", USER_SUSPEND));
     IS(OK, rotate("alice", 1, MINUTE_MS));
     assert_true(!works(FIRST) && works(1));
@@ -99,17 +94,15 @@ static void each_value_depends_on_its_own_creator(void **state)
     assert_true(works(1));
 }
 
-static void a_revocation_ends_all_values(void **state)
+static void a_revocation_ends_all_values(void **)
 {
-    (void)state;
     IS(OK, rotate("olga", 1, MINUTE_MS));
     IS(OK, AS("olga", API_TOKEN_END, api_token_end, .name = "ci"));
     assert_null(catalog.access.tokens_by_hash);
 }
 
-static void a_snapshot_with_an_older_value_of_no_token_is_refused(void **state)
+static void a_snapshot_with_an_older_value_of_no_token_is_refused(void **)
 {
-    (void)state;
     struct arena a = {};
     struct state s;
     struct catalog copy = {};

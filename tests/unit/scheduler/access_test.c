@@ -4,9 +4,8 @@
 #include "scheduler/state/namespace_limits.h"
 #include "tests/unit/scheduler/access_commands.h"
 
-static void a_binding_holds_in_its_scope_and_until_its_end(void **state)
+static void a_binding_holds_in_its_scope_and_until_its_end(void **)
 {
-    (void)state;
     IS(OK, grant("olga", "bob", "developer", "a", HOUR_MS));
     IS(OK, grant("alice", "bob", "invoker", "default/f", 0));
     assert_true(rights("bob", "a/f") & MAY(FUNCTION_DEPLOY));
@@ -21,9 +20,8 @@ static void a_binding_holds_in_its_scope_and_until_its_end(void **state)
     assert_int_equal(rights("bob", "a"), 0);
 }
 
-static void nobody_gives_more_than_he_has_or_for_longer(void **state)
+static void nobody_gives_more_than_he_has_or_for_longer(void **)
 {
-    (void)state;
     struct text may[] = {{"payload.read"}};
     IS(DENIED, grant("olga", "olga", "owner", "ab", 0));
     SAID("olga lacks access.grant in ab; an owner of the namespace or alice or sam can grant it");
@@ -40,9 +38,8 @@ static void nobody_gives_more_than_he_has_or_for_longer(void **state)
     IS(OK, grant("tim", "bob", "viewer", "a", HOUR_MS));
 }
 
-static void a_right_that_ends_on_the_way_gives_nothing(void **state)
+static void a_right_that_ends_on_the_way_gives_nothing(void **)
 {
-    (void)state;
     IS(OK, invite("alice", "1", "bob", "root@cluster"));
     IS(OK, grant("alice", "ann", "root", "cluster", 0));
     IS(OK, grant("alice", "amy", "root", "cluster", 0));
@@ -54,9 +51,8 @@ static void a_right_that_ends_on_the_way_gives_nothing(void **state)
     assert_int_equal(rights("bob", "a"), 0);
 }
 
-static void a_certificate_is_given_only_by_who_has_all_that_its_name_has(void **state)
+static void a_certificate_is_given_only_by_who_has_all_that_its_name_has(void **)
 {
-    (void)state;
     IS(DENIED, invite("olga", "1", "bob", ""));
     IS(DENIED, invite("sam", "1", "alice", ""));
     IS(DENIED, invite("sam", "1", "bob", "developer@a"));
@@ -71,9 +67,8 @@ static void a_certificate_is_given_only_by_who_has_all_that_its_name_has(void **
     assert_true(rights("bob", "a") & MAY(FUNCTION_DEPLOY));
 }
 
-static void with_inherit_a_newcomer_gets_the_makers_roles(void **state)
+static void with_inherit_a_newcomer_gets_the_makers_roles(void **)
 {
-    (void)state;
     struct text roots[] = {{"dev"}};
     IS(OK, AS("", ACCESS_FOUND, access_found, .mode = ACCESS_ENFORCE, .roots = roots,
               .roots_count = 1, .inherit = true));
@@ -87,9 +82,8 @@ static void with_inherit_a_newcomer_gets_the_makers_roles(void **state)
     assert_int_equal(rights("carl", "a"), MAY(FUNCTION_READ));
 }
 
-static void the_last_two_who_can_change_access_stay(void **state)
+static void the_last_two_who_can_change_access_stay(void **)
 {
-    (void)state;
     uint64_t first = catalog.access.bindings->id;
     IS(OK, change("alice", "eve", USER_EMERGENCY));
     IS(OK, grant("alice", "tim", "root", "cluster", HOUR_MS));
@@ -103,9 +97,8 @@ static void the_last_two_who_can_change_access_stay(void **state)
     assert_int_equal(access_keepers(&catalog), 2);
 }
 
-static void an_emergency_user_is_root_for_an_hour(void **state)
+static void an_emergency_user_is_root_for_an_hour(void **)
 {
-    (void)state;
     IS(DENIED, AS("sam", ACCESS_EMERGENCY, access_emergency, .reason = "fire"));
     IS(DENIED, AS("alice", ACCESS_MODE, access_mode, .mode = ACCESS_REPORT));
     IS(OK, change("alice", "eve", USER_EMERGENCY));
@@ -125,9 +118,8 @@ static enum status_code used(const char *user, const char *scope, const char *pe
     return AS("", ACCESS_USED, access_used, .uses = &use, .uses_count = 1);
 }
 
-static void enforce_waits_for_emergency_users_owners_and_a_quiet_week(void **state)
+static void enforce_waits_for_emergency_users_owners_and_a_quiet_week(void **)
 {
-    (void)state;
     IS(OK, change("bob", "e1", USER_EMERGENCY));
     IS(OK, change("bob", "e2", USER_EMERGENCY));
     IS(OK, used("e1", "cluster", ""));
@@ -146,9 +138,8 @@ static void enforce_waits_for_emergency_users_owners_and_a_quiet_week(void **sta
     IS(OK, AS("bob", ACCESS_MODE, access_mode, .mode = ACCESS_ENFORCE));
 }
 
-static void a_token_has_one_role_an_end_and_no_say_in_access(void **state)
+static void a_token_has_one_role_an_end_and_no_say_in_access(void **)
 {
-    (void)state;
     const struct digest hash = {{'c'}};
     IS(OK, token("alice", "ci", "root", "cluster"));
     IS(EXISTS, token("alice", "ci", "viewer", "a"));
@@ -164,9 +155,8 @@ static void a_token_has_one_role_an_end_and_no_say_in_access(void **state)
     IS(OK, token("olga", "ci", "invoker", "a/f"));
 }
 
-static void a_namespace_leaves_nothing_to_its_next_owner(void **state)
+static void a_namespace_leaves_nothing_to_its_next_owner(void **)
 {
-    (void)state;
     struct function_spec spec = {.name = "c/f", .runtime = "python", .handler = "f.py:f"};
     IS(NOT_FOUND, AS("alice", DEPLOY, deploy, .spec = &spec));
     spec.name = "a/f";
@@ -181,9 +171,8 @@ static void a_namespace_leaves_nothing_to_its_next_owner(void **state)
     IS(INVALID, AS("alice", NAMESPACE_PUT, namespace_put, .name = "cluster", .owner = ""));
 }
 
-static void a_role_changes_for_all_who_have_it_and_stays_while_they_do(void **state)
+static void a_role_changes_for_all_who_have_it_and_stays_while_they_do(void **)
 {
-    (void)state;
     struct text may[] = {{"log.read"}, {"payload.read"}};
     IS(INVALID, AS("alice", ROLE_PUT, role_put, .name = "viewer", .may = may, .may_count = 1));
     IS(OK, AS("alice", ROLE_PUT, role_put, .name = "r", .may = may, .may_count = 1));
@@ -195,9 +184,8 @@ static void a_role_changes_for_all_who_have_it_and_stays_while_they_do(void **st
     IS(OK, AS("alice", ROLE_END, role_end, .name = "r"));
 }
 
-static void a_repeated_grant_is_one_binding(void **state)
+static void a_repeated_grant_is_one_binding(void **)
 {
-    (void)state;
     unsigned before = HASH_COUNT(catalog.access.bindings);
     IS(OK, grant("olga", "bob", "viewer", "a", HOUR_MS));
     IS(OK, grant("olga", "bob", "viewer", "a", 0));
@@ -206,9 +194,8 @@ static void a_repeated_grant_is_one_binding(void **state)
     assert_int_equal(HASH_COUNT(catalog.access.bindings), before + 1);
 }
 
-static void at_the_limit_bindings_that_are_over_make_room(void **state)
+static void at_the_limit_bindings_that_are_over_make_room(void **)
 {
-    (void)state;
     const struct stored_use use = namespace_use(&catalog, STORED_BINDINGS, "a");
     for (unsigned i = (unsigned)use.used; i < use.bound; i++) {
         char scope[32];
@@ -220,9 +207,8 @@ static void at_the_limit_bindings_that_are_over_make_room(void **state)
     IS(OK, grant("olga", "carl", "viewer", "a", 0));
 }
 
-static void a_join_token_of_a_machine_ends_with_its_makers_right(void **state)
+static void a_join_token_of_a_machine_ends_with_its_makers_right(void **)
 {
-    (void)state;
     IS(OK, grant("alice", "rob", "root", "cluster", HOUR_MS));
     IS(OK, AS("rob", TOKEN_CREATE, token_create, .id = "1", .role = "scheduler", .name = "",
               .expires_ms = now_ms + HOUR_MS));
@@ -235,18 +221,16 @@ static void a_join_token_of_a_machine_ends_with_its_makers_right(void **state)
     IS(OK, AS("s9", TOKEN_USE, token_use, .id = "2", .role = "scheduler", .name = "s9"));
 }
 
-static void neither_schedules_nor_tokens_pass_for_people(void **state)
+static void neither_schedules_nor_tokens_pass_for_people(void **)
 {
-    (void)state;
     IS(INVALID, grant("olga", "schedules", "invoker", "a", 0));
     IS(OK, token("olga", "ci", "invoker", "a"));
     IS(INVALID, AS("sam", REVOKE, revoke, .what = "user/token.ci", .reason = ""));
     SAID("skep token revoke ci");
 }
 
-static void a_token_needs_the_isolation_that_its_maker_needs(void **state)
+static void a_token_needs_the_isolation_that_its_maker_needs(void **)
 {
-    (void)state;
     const struct function_spec spec = {.name = "a/f"};
     IS(OK, token("olga", "ci", "developer", "a"));
     IS(OK, isolation_allow(&catalog, &spec, "token.ci", &said).code);

@@ -38,16 +38,14 @@ static uint32_t pages_of(unsigned count)
     return pages;
 }
 
-static void what_fits_has_no_pages(void **state)
+static void what_fits_has_no_pages(void **)
 {
-    (void)state;
     assert_int_equal(pages_of(0), 0);
     assert_int_equal(pages_of(ROWS / 2), 0);
 }
 
-static void a_row_that_stays_is_on_one_page_while_others_go(void **state)
+static void a_row_that_stays_is_on_one_page_while_others_go(void **)
 {
-    (void)state;
     enum { GAP = 7 };
     unsigned seen[ROWS] = {};
     const uint32_t pages = pages_of(ROWS);
@@ -68,9 +66,8 @@ static void a_row_that_stays_is_on_one_page_while_others_go(void **state)
     }
 }
 
-static void a_page_that_is_too_large_has_no_pages(void **state)
+static void a_page_that_is_too_large_has_no_pages(void **)
 {
-    (void)state;
     struct table t = {.pages = 1};
     fill(&t, ROWS, 0);
     assert_true(t.full);
@@ -78,18 +75,16 @@ static void a_page_that_is_too_large_has_no_pages(void **state)
     arena_close(&t.arena);
 }
 
-static void a_page_behind_the_last_is_empty(void **state)
+static void a_page_behind_the_last_is_empty(void **)
 {
-    (void)state;
     struct table t = {.page = 2, .pages = 2};
     fill(&t, 100, 0);
     assert_int_equal(t.count, 0);
     arena_close(&t.arena);
 }
 
-static void a_row_takes_any_number_of_fields(void **state)
+static void a_row_takes_any_number_of_fields(void **)
 {
-    (void)state;
     static const size_t widths[] = {1, 500, 3, 81, 81, 82};
     enum { COUNT = sizeof widths / sizeof widths[0] };
     struct table t = {};

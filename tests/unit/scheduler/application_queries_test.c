@@ -73,9 +73,8 @@ static int setup_shop(void **state)
     return 0;
 }
 
-static void functions_are_grouped_by_namespace_key_and_lease(void **state)
+static void functions_are_grouped_by_namespace_key_and_lease(void **)
 {
-    (void)state;
     assert_true(ask(w, ALICE, "applications", ""));
     said("rows=4");
     expect_records(w, "name=a/shop kind=deployed health=idle functions=2 ");
@@ -94,9 +93,8 @@ static void functions_are_grouped_by_namespace_key_and_lease(void **state)
     said("rows=3");
 }
 
-static void outsiders_of_a_private_namespace_see_no_application_name(void **state)
+static void outsiders_of_a_private_namespace_see_no_application_name(void **)
 {
-    (void)state;
     ALICE_DOES(w, NAMESPACE_PUT, namespace_put, .name = "p", .owner = "olga");
     ALICE_DOES(w, NAMESPACE_SET, namespace_set, .name = "p", .is_private = "yes", .gvisor = "");
     deploy("p/f", "merger", "");
@@ -110,9 +108,8 @@ static void outsiders_of_a_private_namespace_see_no_application_name(void **stat
     said("rows=1");
 }
 
-static void a_deletion_takes_all_functions_or_none(void **state)
+static void a_deletion_takes_all_functions_or_none(void **)
 {
-    (void)state;
     deploy("a/shop", "", "");
     spawn("a/page");
     delete_as(OLGA, "a/shop");
@@ -147,9 +144,8 @@ static void deploy_with_secret(const char *name, const char *application, const 
     w->spec.secrets_count = 0;
 }
 
-static void a_deletion_takes_only_the_unused_secrets_that_the_application_stored(void **state)
+static void a_deletion_takes_only_the_unused_secrets_that_the_application_stored(void **)
 {
-    (void)state;
     const char *const kept[] = {"a/db", "a/shop-secret-key", "a/shop-x-secret-00000a",
                                 "shop-secret-00000a", "a/shop-secret-00000b"};
     for (size_t k = 0; k < COUNT(kept); k++) {
@@ -167,9 +163,8 @@ static void a_deletion_takes_only_the_unused_secrets_that_the_application_stored
     }
 }
 
-static void roles_at_its_functions_delete_no_secret_of_an_application(void **state)
+static void roles_at_its_functions_delete_no_secret_of_an_application(void **)
 {
-    (void)state;
     secret_put("a/shop-secret-00000a");
     grant(w, "dora", "developer", "a/shop");
     grant(w, "dora", "developer", "a/cart");
@@ -179,9 +174,8 @@ static void roles_at_its_functions_delete_no_secret_of_an_application(void **sta
     assert_true(has_secret("a/shop-secret-00000a"));
 }
 
-static void a_refusal_of_logs_reveals_no_application_and_no_function(void **state)
+static void a_refusal_of_logs_reveals_no_application_and_no_function(void **)
 {
-    (void)state;
     grant(w, "dora", "developer", "default");
     deploy("a/hidden", "solo", "");
     assert_false(may_read_logs(DORA, "a/none"));
@@ -194,9 +188,8 @@ static void a_refusal_of_logs_reveals_no_application_and_no_function(void **stat
     assert_string_equal(w->text, of_none);
 }
 
-static void a_run_is_deleted_with_its_work(void **state)
+static void a_run_is_deleted_with_its_work(void **)
 {
-    (void)state;
     spawn("a/shop-cart-r00beef");
     delete_as(OLGA, "a/shop-r00beef");
     said("OK 1 function");
@@ -205,9 +198,8 @@ static void a_run_is_deleted_with_its_work(void **state)
     assert_int_equal(jobs_count(&core_catalog(w->core)->jobs), 0);
 }
 
-static void a_role_at_the_name_of_an_application_gives_none_of_its_functions(void **state)
+static void a_role_at_the_name_of_an_application_gives_none_of_its_functions(void **)
 {
-    (void)state;
     grant(w, "dora", "developer", "a/shop");
     grant(w, "dora", "developer", "a/cart");
     grant(w, "dora", "developer", "a/lone");
@@ -222,9 +214,8 @@ static void a_role_at_the_name_of_an_application_gives_none_of_its_functions(voi
     assert_null(find("a/lone"));
 }
 
-static void a_name_alone_makes_no_function_internal(void **state)
+static void a_name_alone_makes_no_function_internal(void **)
 {
-    (void)state;
     deploy("a/skep-files-x", "", "");
     deploy("a/skep-vol-1", "", "skep-vol-1");
     w->spec.env = &(struct pair){.key = VOLUME_COMMAND, .value = "ls"};
@@ -242,7 +233,7 @@ static void a_name_alone_makes_no_function_internal(void **state)
     assert_string_equal(function_lasting_name(find("a/skep-vol-3")).text, "a/skep.volume");
 }
 
-static void only_a_temporary_function_loses_its_suffix(void **state)
+static void only_a_temporary_function_loses_its_suffix(void **)
 {
     static const struct {
         const char *name, *lease, *lasting;
@@ -254,7 +245,6 @@ static void only_a_temporary_function_loses_its_suffix(void **state)
         {"a/x-f-dev-olga", "x-dev-olga", "a/x-f-dev-olga"},
         {"a/x-record", "x-record", "a/x-record"},
     };
-    (void)state;
     for (size_t k = 0; k < COUNT(cases); k++) {
         deploy(cases[k].name, "", cases[k].lease);
         assert_string_equal(function_lasting_name(find(cases[k].name)).text, cases[k].lasting);

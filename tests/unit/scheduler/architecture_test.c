@@ -63,10 +63,8 @@ static bool is_admitted(const struct world *w, const char *node)
     return catalog_node_find(core_catalog(w->core), node) != NULL;
 }
 
-static void on_done(void *data, struct status s, const char *message, uint64_t index)
+static void on_done(void *data, struct status s, const char *, uint64_t)
 {
-    (void)message;
-    (void)index;
     *(enum status_code *)data = s.code;
 }
 

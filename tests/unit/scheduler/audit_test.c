@@ -107,7 +107,7 @@ static void refusals_that_take_no_permission_are_counted(void **state)
 }
 
 /* Each text of these commands begins with its field's name, and all their bytes with 00 ff. */
-static void only_these_texts_of_commands_reach_a_record(void **state)
+static void only_these_texts_of_commands_reach_a_record(void **)
 {
     static const char *const named[] = {
         "name",  "what",       "key",      "value",      "address",      "role",
@@ -118,7 +118,6 @@ static void only_these_texts_of_commands_reach_a_record(void **state)
         "lease", "revision",   "ports"};
     struct arena a = {};
     struct catalog c = {.cluster_version = VERSION_5};
-    (void)state;
     for (int type = COMMAND_NONE + 1; type < COMMAND_TYPE_COUNT_; type++) {
         const struct command cmd = value_command(&a, (enum command_type)type);
         struct audit_record record;

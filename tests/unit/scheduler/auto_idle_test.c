@@ -27,9 +27,8 @@ static struct idle_gaps gaps_of(unsigned count, uint64_t gap_us)
 
 /* ---- Gaps ---- */
 
-static void each_bin_begins_at_its_edge(void **state)
+static void each_bin_begins_at_its_edge(void **)
 {
-    (void)state;
     for (uint32_t bin = 1; bin <= IDLE_GAPS_BINS; bin++) {
         assert_int_equal(idle_gaps_bin(idle_gaps_edge_us(bin)), bin);
         assert_int_equal(idle_gaps_bin(idle_gaps_edge_us(bin) - 1), bin - 1);
@@ -38,9 +37,8 @@ static void each_bin_begins_at_its_edge(void **state)
     assert_int_equal(idle_gaps_bin(UINT64_MAX), IDLE_GAPS_BINS);
 }
 
-static void old_gaps_fade(void **state)
+static void old_gaps_fade(void **)
 {
-    (void)state;
     struct idle_gaps g = gaps_of(IDLE_GAPS_MAX, 300 * S);
     assert_int_equal(idle_gaps_count(&g, 200 * S, UINT64_MAX), IDLE_GAPS_MAX);
     for (int k = 0; k < 10 * IDLE_GAPS_MAX; k++) {
@@ -52,9 +50,8 @@ static void old_gaps_fade(void **state)
 
 /* ---- The plan ---- */
 
-static void costs_follow_the_knob_and_the_callers(void **state)
+static void costs_follow_the_knob_and_the_callers(void **)
 {
-    (void)state;
     struct warm_tier t = instance;
     assert_int_equal(warm_tier_worth_us(&t), 418 * S);
     assert_int_equal(warm_tier_break_even_us(&t), 37 * S / 2);
@@ -67,9 +64,8 @@ static void costs_follow_the_knob_and_the_callers(void **state)
     assert_int_equal(warm_tier_worth_us(&t), 818 * S);
 }
 
-static void without_gaps_a_tier_stays_for_about_half_its_worth(void **state)
+static void without_gaps_a_tier_stays_for_about_half_its_worth(void **)
 {
-    (void)state;
     const struct idle_gaps none = {};
     const struct warm_tier standby = {.start_us = 4000, .memory_bytes = MIB};
     assert_in_range(warm_tier_keep_us(&instance, &none), 170 * S, 250 * S);
@@ -79,9 +75,8 @@ static void without_gaps_a_tier_stays_for_about_half_its_worth(void **state)
     assert_int_equal(warm_plan_prewarm_us(&p, 250 * S), UINT64_MAX);
 }
 
-static void a_rhythm_drops_the_tier_and_brings_it_back(void **state)
+static void a_rhythm_drops_the_tier_and_brings_it_back(void **)
 {
-    (void)state;
     const struct idle_gaps g = gaps_of(20, 300 * S);
     struct warm_plan p;
     warm_plan_make(&p, &instance, &g);
@@ -91,9 +86,8 @@ static void a_rhythm_drops_the_tier_and_brings_it_back(void **state)
     assert_in_range(warm_plan_drop_us(&p, back_us), 300 * S, 420 * S);
 }
 
-static void without_prewarms_a_rhythm_keeps_the_tier_if_that_pays(void **state)
+static void without_prewarms_a_rhythm_keeps_the_tier_if_that_pays(void **)
 {
-    (void)state;
     struct warm_tier t = instance;
     t.prewarms = false;
     const struct idle_gaps near = gaps_of(20, 300 * S), far = gaps_of(20, 3000 * S);
@@ -110,9 +104,8 @@ static void burst(struct load_levels *l, uint32_t size, uint64_t at_s)
     load_levels_set(l, 0, (at_s + 1) * S);
 }
 
-static void only_levels_that_came_back_are_held(void **state)
+static void only_levels_that_came_back_are_held(void **)
 {
-    (void)state;
     struct load_levels l = {.floor_ms = 60000, .worth_ms = 418000};
     burst(&l, 100, 0);
     assert_int_equal(load_levels_held(&l, 61 * S).count, 1);
@@ -123,9 +116,8 @@ static void only_levels_that_came_back_are_held(void **state)
     load_levels_close(&l);
 }
 
-static void a_level_is_not_held_for_longer_than_its_worth(void **state)
+static void a_level_is_not_held_for_longer_than_its_worth(void **)
 {
-    (void)state;
     struct load_levels l = {.floor_ms = 60000, .worth_ms = 418000};
     burst(&l, 10, 0);
     burst(&l, 10, 420);
@@ -135,9 +127,8 @@ static void a_level_is_not_held_for_longer_than_its_worth(void **state)
     load_levels_close(&l);
 }
 
-static void a_level_that_was_held_in_vain_must_earn_its_credit(void **state)
+static void a_level_that_was_held_in_vain_must_earn_its_credit(void **)
 {
-    (void)state;
     struct load_levels l = {.floor_ms = 60000, .worth_ms = 418000};
     burst(&l, 10, 0);
     burst(&l, 10, 101);
@@ -148,9 +139,8 @@ static void a_level_that_was_held_in_vain_must_earn_its_credit(void **state)
     load_levels_close(&l);
 }
 
-static void levels_are_bounded(void **state)
+static void levels_are_bounded(void **)
 {
-    (void)state;
     struct load_levels l = {.floor_ms = 60000, .worth_ms = 418000};
     mem_fault(0, 1);
     burst(&l, 10, 0);
@@ -181,9 +171,8 @@ static uint64_t kept_until_us(struct auto_idle *a, uint32_t instances, uint64_t 
     return auto_idle_keep(a, &v).until_us;
 }
 
-static void after_one_burst_every_instance_stops_at_the_floor(void **state)
+static void after_one_burst_every_instance_stops_at_the_floor(void **)
 {
-    (void)state;
     struct auto_idle a;
     auto_idle_init(&a, &plain, 0);
     invoke(&a, 50, 10);
@@ -194,9 +183,8 @@ static void after_one_burst_every_instance_stops_at_the_floor(void **state)
     auto_idle_close(&a);
 }
 
-static void without_gaps_even_a_cheap_instance_stays_for_a_bounded_time(void **state)
+static void without_gaps_even_a_cheap_instance_stays_for_a_bounded_time(void **)
 {
-    (void)state;
     struct auto_idle a;
     auto_idle_init(&a, &plain, 0);
     auto_idle_note_start(&a, &(struct auto_idle_start){.ready_us = S, .start_us = S});
@@ -209,9 +197,8 @@ static void without_gaps_even_a_cheap_instance_stays_for_a_bounded_time(void **s
     auto_idle_close(&a);
 }
 
-static void a_gpu_is_prewarmed_for_a_schedule_but_not_for_a_guess(void **state)
+static void a_gpu_is_prewarmed_for_a_schedule_but_not_for_a_guess(void **)
 {
-    (void)state;
     struct auto_idle a;
     struct auto_idle_config config = plain;
     auto_idle_init(&a, &config, 0);
@@ -226,9 +213,8 @@ static void a_gpu_is_prewarmed_for_a_schedule_but_not_for_a_guess(void **state)
     auto_idle_close(&a);
 }
 
-static void a_restored_instance_may_stop_before_the_floor(void **state)
+static void a_restored_instance_may_stop_before_the_floor(void **)
 {
-    (void)state;
     struct auto_idle a;
     auto_idle_init(&a, &plain, 0);
     auto_idle_note_start(&a, &(struct auto_idle_start){.ready_us = 2 * S, .start_us = 2 * S});
@@ -241,9 +227,8 @@ static void a_restored_instance_may_stop_before_the_floor(void **state)
     auto_idle_close(&a);
 }
 
-static void a_slow_start_moves_the_next_prewarm_forward_at_once(void **state)
+static void a_slow_start_moves_the_next_prewarm_forward_at_once(void **)
 {
-    (void)state;
     struct auto_idle a;
     auto_idle_init(&a, &plain, 0);
     auto_idle_note_start(&a, &(struct auto_idle_start){.ready_us = S, .start_us = S});

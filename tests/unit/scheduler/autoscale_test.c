@@ -7,9 +7,8 @@
 
 #include "scheduler/placement/autoscale.h"
 
-static void starts_what_the_table_says(void **state)
+static void starts_what_the_table_says(void **)
 {
-    (void)state;
     static const struct {
         const char *why;
         struct autoscale_view view; /* queued, starting, ready, concurrency, min, max */
@@ -41,9 +40,8 @@ static void starts_what_the_table_says(void **state)
     }
 }
 
-static void stops_as_the_table_says(void **state)
+static void stops_as_the_table_says(void **)
 {
-    (void)state;
     static const struct {
         const char *why;
         struct autoscale_view view;

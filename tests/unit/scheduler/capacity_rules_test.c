@@ -77,30 +77,26 @@ static void model_outlasts(void (*start)(const char *name))
     assert_non_null(running("model"));
 }
 
-static void a_job_does_not_take_the_last_instance_of_a_minimum(void **state)
+static void a_job_does_not_take_the_last_instance_of_a_minimum(void **)
 {
-    (void)state;
     SIZED(5, "model", .min = 1);
     model_outlasts(user_spawns);
 }
 
-static void a_sandbox_does_not_take_the_last_instance_of_a_minimum(void **state)
+static void a_sandbox_does_not_take_the_last_instance_of_a_minimum(void **)
 {
-    (void)state;
     SIZED(5, "model", .min = 1);
     model_outlasts(user_opens_sandbox);
 }
 
-static void one_job_does_not_take_both_instances_of_a_minimum(void **state)
+static void one_job_does_not_take_both_instances_of_a_minimum(void **)
 {
-    (void)state;
     SIZED(5, "model", .min = 2);
     model_outlasts(user_spawns);
 }
 
-static void a_minimum_serves_during_a_slow_rolling_update(void **state)
+static void a_minimum_serves_during_a_slow_rolling_update(void **)
 {
-    (void)state;
     SIZED(5, "model", .min = 1);
     slow = 2;
     SIZED(5, "model", 2, .min = 1);
@@ -108,9 +104,8 @@ static void a_minimum_serves_during_a_slow_rolling_update(void **state)
     stays_up("model");
 }
 
-static void a_minimum_that_is_replaced_in_place_keeps_its_capacity(void **state)
+static void a_minimum_that_is_replaced_in_place_keeps_its_capacity(void **)
 {
-    (void)state;
     SIZED(6, "model", .min = 1);
     model_outlasts(user_spawns);
     finish(running("model"));
@@ -120,18 +115,16 @@ static void a_minimum_that_is_replaced_in_place_keeps_its_capacity(void **state)
     assert_non_null(attempt_on("model", 2));
 }
 
-static void a_minimum_serves_beside_its_canary(void **state)
+static void a_minimum_serves_beside_its_canary(void **)
 {
-    (void)state;
     SIZED(5, "model", .min = 1);
     SIZED(5, "model", 2, .min = 1, .canary = true);
     user_spawns(rival_deploy(5));
     stays_up("model");
 }
 
-static void a_minimum_serves_while_its_second_instance_starts(void **state)
+static void a_minimum_serves_while_its_second_instance_starts(void **)
 {
-    (void)state;
     SIZED(5, "model", 2, .min = 1);
     slow = 2;
     scale_out("model", 2);
@@ -139,9 +132,8 @@ static void a_minimum_serves_while_its_second_instance_starts(void **state)
     stays_up("model");
 }
 
-static void a_higher_priority_waits_for_a_short_call_to_spare_a_minimum(void **state)
+static void a_higher_priority_waits_for_a_short_call_to_spare_a_minimum(void **)
 {
-    (void)state;
     SIZED(5, "model", .min = 1);
     SIZED(5, "web");
     SIZED(5, "urgent", .priority = HIGH);
@@ -153,9 +145,8 @@ static void a_higher_priority_waits_for_a_short_call_to_spare_a_minimum(void **s
     assert_int_equal(w->core->stats.instances_stopped, 1);
 }
 
-static void a_higher_priority_does_not_wait_for_a_long_call(void **state)
+static void a_higher_priority_does_not_wait_for_a_long_call(void **)
 {
-    (void)state;
     SIZED(5, "model", .min = 1);
     SIZED(5, "web");
     SIZED(5, "urgent", .priority = HIGH);
@@ -165,9 +156,8 @@ static void a_higher_priority_does_not_wait_for_a_long_call(void **state)
     assert_non_null(running("urgent"));
 }
 
-static void a_large_job_takes_one_of_two_idle_instances_of_a_minimum(void **state)
+static void a_large_job_takes_one_of_two_idle_instances_of_a_minimum(void **)
 {
-    (void)state;
     SIZED(3, "model", .min = 1);
     SIZED(4, "web");
     scale_out("model", 2);
@@ -179,9 +169,8 @@ static void a_large_job_takes_one_of_two_idle_instances_of_a_minimum(void **stat
     assert_non_null(running(rival));
 }
 
-static void a_higher_priority_prefers_a_job_to_a_minimum(void **state)
+static void a_higher_priority_prefers_a_job_to_a_minimum(void **)
 {
-    (void)state;
     SIZED(3, "model", .min = 1);
     SIZED(3, "batch");
     SIZED(3, "urgent", .priority = HIGH);
@@ -191,9 +180,8 @@ static void a_higher_priority_prefers_a_job_to_a_minimum(void **state)
     assert_non_null(running("urgent"));
 }
 
-static void a_higher_priority_takes_a_minimum_if_nothing_else_helps(void **state)
+static void a_higher_priority_takes_a_minimum_if_nothing_else_helps(void **)
 {
-    (void)state;
     SIZED(6, "model", .min = 1);
     SIZED(6, "urgent", .priority = HIGH);
     user_spawns("urgent");
@@ -202,9 +190,8 @@ static void a_higher_priority_takes_a_minimum_if_nothing_else_helps(void **state
     assert_int_equal(serving("model"), 1);
 }
 
-static void a_further_instance_of_a_minimum_yields_to_another_namespace(void **state)
+static void a_further_instance_of_a_minimum_yields_to_another_namespace(void **)
 {
-    (void)state;
     SIZED(5, "model", .min = 2);
     user_spawns(rival_deploy(5));
     stays_up("model");
@@ -226,24 +213,21 @@ static void large_job_meets(uint32_t units, const char *spread)
     assert_int_equal(serving("site"), 2);
 }
 
-static void a_further_instance_of_a_minimum_starts_elsewhere_for_a_large_job(void **state)
+static void a_further_instance_of_a_minimum_starts_elsewhere_for_a_large_job(void **)
 {
-    (void)state;
     large_job_meets(3, NULL);
     assert_non_null(running("large"));
     assert_int_equal(w->core->stats.instances_stopped, 1);
 }
 
-static void a_minimum_that_fits_nowhere_else_stays(void **state)
+static void a_minimum_that_fits_nowhere_else_stays(void **)
 {
-    (void)state;
     large_job_meets(6, NULL);
     assert_int_equal(w->core->stats.instances_stopped, 0);
 }
 
-static void a_minimum_keeps_its_spread(void **state)
+static void a_minimum_keeps_its_spread(void **)
 {
-    (void)state;
     large_job_meets(3, "node");
     assert_int_equal(w->core->stats.instances_stopped, 0);
 }
@@ -261,42 +245,36 @@ static void expect_split(uint32_t child_max, uint32_t parents, uint32_t children
     assert_false(said("deadlock") || said("interrupted"));
 }
 
-static void parents_leave_half_of_the_places(void **state)
+static void parents_leave_half_of_the_places(void **)
 {
-    (void)state;
     expect_split(0, 5, 5);
 }
 
-static void parents_leave_no_more_than_the_maximum_of_their_callee(void **state)
+static void parents_leave_no_more_than_the_maximum_of_their_callee(void **)
 {
-    (void)state;
     expect_split(2, 8, 2);
 }
 
-static void a_long_job_is_no_place_for_a_child(void **state)
+static void a_long_job_is_no_place_for_a_child(void **)
 {
-    (void)state;
     user_spawns(rival_deploy(4));
     expect_split(0, 3, 3);
 }
 
-static void a_sandbox_is_no_place_for_a_child(void **state)
+static void a_sandbox_is_no_place_for_a_child(void **)
 {
-    (void)state;
     user_opens_sandbox(rival_deploy(4));
     expect_split(0, 3, 3);
 }
 
-static void a_minimum_is_no_place_for_a_child(void **state)
+static void a_minimum_is_no_place_for_a_child(void **)
 {
-    (void)state;
     SIZED(4, "model", .min = 1);
     expect_split(0, 3, 3);
 }
 
-static void a_callee_without_a_queue_keeps_only_what_it_uses(void **state)
+static void a_callee_without_a_queue_keeps_only_what_it_uses(void **)
 {
-    (void)state;
     SIZED(1, "child");
     SIZED(1, "parent", .calls = {{"child"}});
     spawns("parent", 12);
@@ -305,9 +283,8 @@ static void a_callee_without_a_queue_keeps_only_what_it_uses(void **state)
     assert_non_null(running("child"));
 }
 
-static void a_first_parent_does_not_wait_for_a_long_job(void **state)
+static void a_first_parent_does_not_wait_for_a_long_job(void **)
 {
-    (void)state;
     const char *rival = rival_deploy(6);
     user_spawns(rival);
     SIZED(3, "child");
@@ -320,9 +297,8 @@ static void a_first_parent_does_not_wait_for_a_long_job(void **state)
     assert_false(said("deadlock"));
 }
 
-static void children_run_on_the_cpu_of_their_parents(void **state)
+static void children_run_on_the_cpu_of_their_parents(void **)
 {
-    (void)state;
     user_spawns(rival_deploy(4));
     SIZED(2, "child");
     SIZED(2, "parent", .calls = {{"child"}});
@@ -331,9 +307,8 @@ static void children_run_on_the_cpu_of_their_parents(void **state)
     assert_int_equal(function_state_find(w->core, "child")->slots, 3);
 }
 
-static void an_update_of_callers_keeps_half_of_them_serving(void **state)
+static void an_update_of_callers_keeps_half_of_them_serving(void **)
 {
-    (void)state;
     SIZED(4, "child");
     SIZED(1, "parent", .min = 6, .calls = {{"child"}});
     DEPLOY("parent", 2, .memory = scarce == QUOTA_MEMORY ? WORLD_MEMORY / 10 : 0,
@@ -347,9 +322,8 @@ static void an_update_of_callers_keeps_half_of_them_serving(void **state)
     assert_int_equal(instances("parent"), 6);
 }
 
-static void an_update_of_a_caller_leaves_its_callee_a_place(void **state)
+static void an_update_of_a_caller_leaves_its_callee_a_place(void **)
 {
-    (void)state;
     SIZED(4, "child");
     SIZED(4, "parent", .min = 1, .calls = {{"child"}});
     user_calls("parent", NULL);
@@ -360,9 +334,8 @@ static void an_update_of_a_caller_leaves_its_callee_a_place(void **state)
     assert_non_null(running("child"));
 }
 
-static void a_callee_does_not_evict_an_extra_instance_in_vain(void **state)
+static void a_callee_does_not_evict_an_extra_instance_in_vain(void **)
 {
-    (void)state;
     SIZED(6, "child");
     SIZED(3, "parent", .min = 1, .calls = {{"child"}});
     user_calls("parent", NULL);
@@ -389,9 +362,8 @@ static const struct attempt *child_outgrows_two_parents(void)
     return older;
 }
 
-static void the_newest_durable_parent_runs_again(void **state)
+static void the_newest_durable_parent_runs_again(void **)
 {
-    (void)state;
     SIZED(1, "child");
     SIZED(4, "parent", .calls = {{"child"}});
     spawns("parent", 2);
@@ -404,9 +376,8 @@ static void the_newest_durable_parent_runs_again(void **state)
     assert_false(said("deadlock"));
 }
 
-static void the_newest_calling_parent_gets_the_error(void **state)
+static void the_newest_calling_parent_gets_the_error(void **)
 {
-    (void)state;
     SIZED(1, "child");
     SIZED(4, "parent", .calls = {{"child"}});
     user_calls("parent", NULL);
@@ -418,9 +389,8 @@ static void the_newest_calling_parent_gets_the_error(void **state)
     assert_non_null(running("child"));
 }
 
-static void a_root_behind_a_stuck_middle_is_stuck_too(void **state)
+static void a_root_behind_a_stuck_middle_is_stuck_too(void **)
 {
-    (void)state;
     SIZED(1, "leaf");
     SIZED(1, "middle", .calls = {{"leaf"}});
     SIZED(3, "root", .calls = {{"middle"}});
@@ -434,9 +404,8 @@ static void a_root_behind_a_stuck_middle_is_stuck_too(void **state)
 }
 
 /* Each middle fits, but would take the last place of the leaf. */
-static void two_trees_do_not_wait_for_each_other(void **state)
+static void two_trees_do_not_wait_for_each_other(void **)
 {
-    (void)state;
     SIZED(1, "leaf");
     SIZED(2, "middle1", .calls = {{"leaf"}});
     SIZED(2, "middle2", .calls = {{"leaf"}});
@@ -455,9 +424,8 @@ static void two_trees_do_not_wait_for_each_other(void **state)
     }
 }
 
-static void parents_leave_a_place_that_a_long_job_holds_now(void **state)
+static void parents_leave_a_place_that_a_long_job_holds_now(void **)
 {
-    (void)state;
     SIZED(3, "job");
     SIZED(8, "child");
     user_spawns("job");
@@ -469,9 +437,8 @@ static void parents_leave_a_place_that_a_long_job_holds_now(void **state)
     assert_non_null(running("child"));
 }
 
-static void a_root_gains_no_place_by_evicting_its_middle(void **state)
+static void a_root_gains_no_place_by_evicting_its_middle(void **)
 {
-    (void)state;
     SIZED(4, "leaf");
     SIZED(4, "middle", .min = 1, .calls = {{"leaf"}});
     const struct id128 middle = function_state_find(w->core, "middle")->instances->id;
@@ -480,9 +447,8 @@ static void a_root_gains_no_place_by_evicting_its_middle(void **state)
     assert_int_equal(instances("root"), 1);
 }
 
-static void a_durable_tree_that_never_fits_gets_the_error(void **state)
+static void a_durable_tree_that_never_fits_gets_the_error(void **)
 {
-    (void)state;
     SIZED(6, "child");
     SIZED(6, "parent", .calls = {{"child"}});
     user_spawns("parent");

@@ -467,9 +467,8 @@ static void bad_function(struct state *s, const char *text)
 {
     s->functions[0].name = text;
 }
-static void no_current(struct state *s, const char *text)
+static void no_current(struct state *s, const char *)
 {
-    (void)text;
     s->functions[1].current.v[0] ^= 1;
 }
 static void bad_node(struct state *s, const char *text)

@@ -28,26 +28,22 @@ void test_send(struct server *s, struct session *to,
 void test_put(struct server *s, uint64_t peer, uint64_t request, const struct digest *digest,
               struct bytes data, bool essential) __asm__("__wrap_chunk_queue_put");
 
-struct core_time test_now(const struct server *s)
+struct core_time test_now(const struct server *)
 {
-    (void)s;
     return (struct core_time){.mono_us = f.now_us};
 }
 
-void test_send(struct server *s, struct session *to, const struct message *m)
+void test_send(struct server *, struct session *to, const struct message *m)
 {
-    (void)s;
     assert_memory_equal(&m->chunk_get.digest, &f.chunk, sizeof f.chunk);
     f.asked = to->handle;
     f.request = m->request;
 }
 
-void test_put(struct server *s, uint64_t peer, uint64_t request, const struct digest *digest,
-              struct bytes data, bool essential)
+void test_put(struct server *s, uint64_t, uint64_t, const struct digest *digest, struct bytes data,
+              bool essential)
 {
     f.essential = essential;
-    (void)peer;
-    (void)request;
     (void)!status_is_ok(chunk_store_put(s->chunks, digest, data, NULL));
 }
 
@@ -136,9 +132,8 @@ static void only_commands_that_name_chunks_cause_a_scan(void **state)
     assert_true(complete_after(0));
 }
 
-static void a_replaced_state_is_scanned_in_full(void **state)
+static void a_replaced_state_is_scanned_in_full(void **)
 {
-    (void)state;
     assert_true(complete_after(0));
     assert_int_equal(unlink(f.path), 0);
     chunk_pull_restored(&f.server);
@@ -147,19 +142,17 @@ static void a_replaced_state_is_scanned_in_full(void **state)
     assert_int_equal(report().chunks_missing, 1);
 }
 
-static void a_deleted_file_is_noticed_within_an_hour(void **state)
+static void a_deleted_file_is_noticed_within_an_hour(void **)
 {
-    (void)state;
     assert_true(complete_after(0));
     assert_int_equal(unlink(f.path), 0);
     assert_true(complete_after(3599));
     assert_false(complete_after(1));
 }
 
-static void a_damaged_chunk_comes_from_any_member(void **state)
+static void a_damaged_chunk_comes_from_any_member(void **)
 {
     struct buffer data = {};
-    (void)state;
     assert_true(complete_after(0));
     assert_int_equal(truncate(f.path, 1), 0);
     assert_int_equal(chunk_store_get(f.server.chunks, &f.chunk, &data, NULL).code, STATUS_CORRUPT);
@@ -173,9 +166,8 @@ static void a_damaged_chunk_comes_from_any_member(void **state)
     assert_int_equal(report().chunks_missing, 0);
 }
 
-static void a_chunk_is_lost_once_all_members_have_said_so(void **state)
+static void a_chunk_is_lost_once_all_members_have_said_so(void **)
 {
-    (void)state;
     assert_int_equal(unlink(f.path), 0);
     assert_false(complete_after(0));
     assert_false(complete_after(20)); /* The first member does not answer. */
@@ -211,10 +203,9 @@ static void without_space_only_chunk_lists_are_stored(void **state)
 }
 
 /* Reading a directory gives an I/O error. */
-static void an_unreadable_chunk_is_fetched_and_its_file_stays(void **state)
+static void an_unreadable_chunk_is_fetched_and_its_file_stays(void **)
 {
     struct buffer data = {};
-    (void)state;
     assert_true(unlink(f.path) == 0 && mkdir(f.path, 0700) == 0);
     assert_true(complete_after(0));
     assert_int_equal(chunk_store_get(f.server.chunks, &f.chunk, &data, NULL).code, STATUS_CORRUPT);

@@ -588,11 +588,10 @@ static void uploads_are_bounded_in_number_and_size(void **state)
     assert_int_equal(upload_query(f, query), STATUS_INVALID);
 }
 
-static void chunks_leave_a_key_some_rotations_before_it_is_dropped(void **state)
+static void chunks_leave_a_key_some_rotations_before_it_is_dropped(void **)
 {
     struct data_key newest = {.id = 2};
     const struct key_table keys = {&newest, 1};
-    (void)state;
     for (; newest.id < 4 * KEYS_MAX; newest.id++) {
         const struct chunk_key_rule rule = chunk_encryption_rule(&keys);
         assert_int_equal(rule.requested_below, 0);

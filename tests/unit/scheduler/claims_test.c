@@ -22,18 +22,14 @@ struct claims {
     uint64_t random;
 };
 
-static void on_send(void *data, uint64_t peer, const struct message *m)
+static void on_send(void *data, uint64_t, const struct message *m)
 {
     struct claims *w = data;
-    (void)peer;
     w->stopped += m->type == MESSAGE_STOP;
 }
 
-static struct status on_propose(void *data, uint64_t ticket, const struct command *cmd)
+static struct status on_propose(void *, uint64_t, const struct command *)
 {
-    (void)data;
-    (void)ticket;
-    (void)cmd;
     return status_of(STATUS_LIMIT);
 }
 

@@ -221,10 +221,8 @@ static void rights_begin_and_end_by_an_unconfirmed_clock(void **state)
     assert_false(lists(w, "bindings", "monday"));
 }
 
-static void expect_done(void *data, struct status s, const char *message, uint64_t index)
+static void expect_done(void *, struct status s, const char *message, uint64_t)
 {
-    (void)data;
-    (void)index;
     if (!status_is_ok(s)) {
         fail_msg("%s", message);
     }

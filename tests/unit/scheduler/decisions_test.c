@@ -76,10 +76,8 @@ static unsigned stored(const struct world *w, const char *text)
     return k.count;
 }
 
-static void quote_count(void *data, const char *function, uint64_t quoted_ms)
+static void quote_count(void *data, const char *, uint64_t)
 {
-    (void)function;
-    (void)quoted_ms;
     ++*(unsigned *)data;
 }
 

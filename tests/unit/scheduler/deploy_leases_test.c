@@ -122,9 +122,8 @@ static int setup_leases(void **state)
     return 0;
 }
 
-static void a_lease_ends_a_period_after_its_last_renewal(void **state)
+static void a_lease_ends_a_period_after_its_last_renewal(void **)
 {
-    (void)state;
     assert_true(act(OLGA, "lease.renew", "a/run"));
     expect(w, "u2 reply 7 OK\n");
     assert_int_equal(secret_put("a/key", "run"), STATUS_OK);
@@ -150,9 +149,8 @@ static void a_lease_ends_a_period_after_its_last_renewal(void **state)
     expect(w, "u2 reply 7 OK\n");
 }
 
-static void an_end_deletes_all_kinds_of_work_and_stops_instances(void **state)
+static void an_end_deletes_all_kinds_of_work_and_stops_instances(void **)
 {
-    (void)state;
     agent_up(w, 1);
     w->alive[1] = true;
     deploy("a/g", "run");
@@ -179,9 +177,8 @@ static void an_end_deletes_all_kinds_of_work_and_stops_instances(void **state)
     assert_true(!has("a/g") && has("a/other"));
 }
 
-static void a_long_queue_goes_in_batches_and_takes_no_spawns(void **state)
+static void a_long_queue_goes_in_batches_and_takes_no_spawns(void **)
 {
-    (void)state;
     deploy("a/g", "run");
     (void)spawn("a/f");
     for (int k = 0; k < 10 * JOB_EXPIRE_MAX; k++) {
@@ -199,9 +196,8 @@ static void a_long_queue_goes_in_batches_and_takes_no_spawns(void **state)
     assert_int_equal(jobs(), 1);
 }
 
-static void a_new_leader_begins_a_full_period_from_a_snapshot(void **state)
+static void a_new_leader_begins_a_full_period_from_a_snapshot(void **)
 {
-    (void)state;
     struct buffer snapshot = {};
     assert_int_equal(secret_put("a/key", "run"), STATUS_OK);
     deploy("a/g", "run");
@@ -226,18 +222,16 @@ static void a_new_leader_begins_a_full_period_from_a_snapshot(void **state)
     assert_true(has("a/detached"));
 }
 
-static void a_leader_that_stood_still_ends_no_lease(void **state)
+static void a_leader_that_stood_still_ends_no_lease(void **)
 {
-    (void)state;
     deploy("a/g", "run");
     world_tick(w, 2 * DEPLOY_LEASE_MS);
     run_for(PASS_MS);
     assert_true(has("a/g"));
 }
 
-static void only_unscheduled_work_renews_a_detached_lease(void **state)
+static void only_unscheduled_work_renews_a_detached_lease(void **)
 {
-    (void)state;
     assert_int_equal(deploy_as("a/g", "run", true), STATUS_OK);
     deploy("a/idle", "run");
     deploy("a/attached", "second");
@@ -258,9 +252,8 @@ static void only_unscheduled_work_renews_a_detached_lease(void **state)
     assert_int_equal(jobs(), 0);
 }
 
-static void nothing_permanent_becomes_temporary(void **state)
+static void nothing_permanent_becomes_temporary(void **)
 {
-    (void)state;
     assert_int_equal(deploy_as("a/f", "run", false), STATUS_CONFLICT);
     assert_int_equal(secret_put("a/key", ""), STATUS_OK);
     assert_int_equal(secret_put("a/key", "run"), STATUS_CONFLICT);
@@ -270,9 +263,8 @@ static void nothing_permanent_becomes_temporary(void **state)
     assert_int_equal(deploy_as("a/g", "b/run", false), STATUS_INVALID);
 }
 
-static void a_deletion_spares_what_was_taken_over(void **state)
+static void a_deletion_spares_what_was_taken_over(void **)
 {
-    (void)state;
     deploy("a/moved", "run");
     deploy("a/kept", "run");
     assert_int_equal(secret_put("a/key", "run"), STATUS_OK);
@@ -291,9 +283,8 @@ static void a_deletion_spares_what_was_taken_over(void **state)
     assert_true(has("a/kept") && !has("a/moved") && !has_secret("a/key"));
 }
 
-static void a_secret_stays_while_another_function_uses_it(void **state)
+static void a_secret_stays_while_another_function_uses_it(void **)
 {
-    (void)state;
     assert_int_equal(secret_put("a/key", "run"), STATUS_OK);
     secret_use("key");
     deploy("a/user", "");
@@ -306,9 +297,8 @@ static void a_secret_stays_while_another_function_uses_it(void **state)
     assert_false(has_secret("a/key"));
 }
 
-static void leases_need_the_rights_of_their_deletions(void **state)
+static void leases_need_the_rights_of_their_deletions(void **)
 {
-    (void)state;
     struct function_spec spec = {.name = "a/g"};
     struct message m = {.type = MESSAGE_DEPLOY, .request = 7, .deploy = {.spec = &spec}};
     ALICE_DOES(w, ROLE_PUT, role_put, .name = "deployer", .may = &(struct text){"function.deploy"},

@@ -109,9 +109,8 @@ static void a_rule_must_lie_within_one_of_the_ceiling(void **state)
     assert_true(allows(w, "closed/f", "internet", BUILDER_INSTALL));
 }
 
-static void a_step_gets_what_both_settings_allow(void **state)
+static void a_step_gets_what_both_settings_allow(void **)
 {
-    (void)state;
     struct setting_egress rules;
     assert_true(
         status_is_ok(setting_egress_parse("internet,10.0.0.7:443,192.168.0.1:80", &rules, NULL)));
@@ -141,9 +140,8 @@ static void expect_extended(const char *ceiling, const char *expected)
     buffer_close(&value);
 }
 
-static void the_advised_ceiling_is_valid_and_complete(void **state)
+static void the_advised_ceiling_is_valid_and_complete(void **)
 {
-    (void)state;
     expect_extended(NULL,
                     "internet, 10.0.4.0/24:443/tcp, 10.0.0.5/32:5432/tcp, 10.0.0.5/32:6379/tcp");
     expect_extended("none", "10.0.0.5/32:5432/tcp, 10.0.0.5/32:6379/tcp");
@@ -161,9 +159,8 @@ static bool has_model(const void *data, const char *name)
     return model[0] != '\0' && (strcmp(name, model) == 0 || strcmp(name, GPU_ANY) == 0);
 }
 
-static void gpu_names_are_mapped(void **state)
+static void gpu_names_are_mapped(void **)
 {
-    (void)state;
     static const char *const rows[][4] = {
         /* the setting, the cluster's model, what a function asks for, and the result */
         {"", "L4", "A10G", ""},

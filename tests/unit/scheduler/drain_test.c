@@ -322,11 +322,8 @@ static void a_new_leader_finds_out_for_itself(void **state)
 
 /* ---- A host that shuts down ---- */
 
-static void ignore(void *data, struct status s, const char *message, uint64_t index)
+static void ignore(void *, struct status s, const char *, uint64_t)
 {
-    (void)data;
-    (void)message;
-    (void)index;
     assert_true(status_is_ok(s));
 }
 

@@ -48,28 +48,23 @@ void __wrap_session_reply_detail(struct server *s, uint64_t handle, uint64_t req
                                  struct bytes detail);
 void __wrap_own_faults_take(struct server *s, const struct drill *d, struct drill_state *out);
 
-struct replica_status __wrap_replica_status(const struct replica *r)
+struct replica_status __wrap_replica_status(const struct replica *)
 {
-    (void)r;
     return raft;
 }
 
-struct core_time __wrap_server_now(const struct server *s)
+struct core_time __wrap_server_now(const struct server *)
 {
-    (void)s;
     return w->now;
 }
 
-struct session *__wrap_members_session(struct server *s, uint64_t member_id, bool bulk)
+struct session *__wrap_members_session(struct server *, uint64_t member_id, bool)
 {
-    (void)s;
-    (void)bulk;
     return member_id == member_id_of("s2") ? &s2 : NULL;
 }
 
-void __wrap_session_send(struct server *s, struct session *to, const struct message *m)
+void __wrap_session_send(struct server *, struct session *to, const struct message *m)
 {
-    (void)s;
     if (m->type == MESSAGE_DRILL) {
         asked = m->request;
         note(to->who.name.text, m->drill.stop ? "stop" : m->drill.fault);
@@ -82,28 +77,20 @@ void __wrap_session_send(struct server *s, struct session *to, const struct mess
     }
 }
 
-void __wrap_session_reply(struct server *s, struct session *to, uint64_t request,
-                          enum status_code code, const char *text)
+void __wrap_session_reply(struct server *, struct session *, uint64_t, enum status_code code,
+                          const char *)
 {
-    (void)s;
-    (void)to;
-    (void)request;
-    (void)text;
     note("reply", status_name(code));
 }
 
 void __wrap_session_reply_detail(struct server *s, uint64_t handle, uint64_t request,
-                                 struct status status, const char *text, uint64_t index,
-                                 struct bytes detail)
+                                 struct status status, const char *text, uint64_t, struct bytes)
 {
-    (void)index;
-    (void)detail;
     __wrap_session_reply(s, session_find(s, handle), request, status.code, text);
 }
 
-void __wrap_own_faults_take(struct server *s, const struct drill *d, struct drill_state *out)
+void __wrap_own_faults_take(struct server *, const struct drill *d, struct drill_state *out)
 {
-    (void)s;
     note("own", d->stop ? "stop" : d->fault);
     *out = (struct drill_state){.state = DRILL_ACTIVE, .message = ""};
 }
@@ -194,9 +181,8 @@ static void tick(uint64_t ms)
     drills_tick(&server, w->now);
 }
 
-static void an_order_leaves_once_after_its_commit_and_the_leader_goes_last(void **state)
+static void an_order_leaves_once_after_its_commit_and_the_leader_goes_last(void **)
 {
-    (void)state;
     step("scheduler/s1", "agent/n1");
     was_sent("");
     world_commit(w);
@@ -210,26 +196,23 @@ static void an_order_leaves_once_after_its_commit_and_the_leader_goes_last(void 
     was_sent("reply EXISTS\n");
 }
 
-static void absent_and_silent_daemons_are_reported(void **state)
+static void absent_and_silent_daemons_are_reported(void **)
 {
-    (void)state;
     step("agent/n1", "agent/n2");
     world_commit(w);
     tick(2100);
     was_sent("n1 net.cut\nagent/n1 unreachable\nagent/n2 unreachable\n");
 }
 
-static void no_order_reaches_another_daemon(void **state)
+static void no_order_reaches_another_daemon(void **)
 {
-    (void)state;
     step("scheduler/s2", NULL);
     world_commit(w);
     was_sent("reply DENIED\n");
 }
 
-static void a_stop_overtakes_a_step_that_waits_for_the_log(void **state)
+static void a_stop_overtakes_a_step_that_waits_for_the_log(void **)
 {
-    (void)state;
     step("agent/n1", NULL);
     stop();
     sent[0] = '\0';
@@ -237,9 +220,8 @@ static void a_stop_overtakes_a_step_that_waits_for_the_log(void **state)
     was_sent("reply CONFLICT\n");
 }
 
-static void a_follower_spreads_a_stop_and_repeats_it_while_the_fault_may_last(void **state)
+static void a_follower_spreads_a_stop_and_repeats_it_while_the_fault_may_last(void **)
 {
-    (void)state;
     step("agent/n1", NULL);
     world_commit(w);
     confirm(&n1);
@@ -257,9 +239,8 @@ static void a_follower_spreads_a_stop_and_repeats_it_while_the_fault_may_last(vo
     was_sent("");
 }
 
-static void a_held_fault_ends_after_its_lease_without_a_leader(void **state)
+static void a_held_fault_ends_after_its_lease_without_a_leader(void **)
 {
-    (void)state;
     commit((struct command){.type = COMMAND_EXERCISE,
                             .command_exercise = {.change = EXERCISE_STEP,
                                                  .run = run,
@@ -280,9 +261,8 @@ static void a_held_fault_ends_after_its_lease_without_a_leader(void **state)
     was_sent("own stop\nn1 stop\ns2 stop\n");
 }
 
-static void a_scheduler_obeys_only_its_leader(void **state)
+static void a_scheduler_obeys_only_its_leader(void **)
 {
-    (void)state;
     const struct message order = {.type = MESSAGE_DRILL,
                                   .request = 1,
                                   .term = WORLD_TERM,

@@ -75,9 +75,8 @@ static void refusals_in_a_row_are_one_entry(void **state)
     expect_row(w, 0, "revision= instance= node= duration_us=0 count=5");
 }
 
-static void every_function_keeps_its_last_failures_however_many_others_have(void **state)
+static void every_function_keeps_its_last_failures_however_many_others_have(void **)
 {
-    (void)state;
     enum { FUNCTIONS = 3 * FAILURES_SHARED_MAX / FAILURES_MAX };
     static struct failures all[FUNCTIONS + 1];
     struct failure_shares shares = {};
@@ -110,10 +109,8 @@ static void the_newest_of_all_functions_come_first(void **state)
     expect_row(w, 0, "time_ms=1700000000019 function=f");
 }
 
-static void count_quote(void *data, const char *function, uint64_t quoted_ms)
+static void count_quote(void *data, const char *, uint64_t)
 {
-    (void)function;
-    (void)quoted_ms;
     ++*(unsigned *)data;
 }
 

@@ -17,9 +17,8 @@ static void avoid(struct yard_function *f, struct yard_node *n, uint64_t until_u
     fleet_group_avoid(yard_fleet(), f->group, n->node, until_us);
 }
 
-static void there_is_no_place_without_a_described_node_or_without_asking(void **state)
+static void there_is_no_place_without_a_described_node_or_without_asking(void **)
 {
-    (void)state;
     struct yard_function *f = yard_function("f", 0, 0);
     assert_string_equal(yard_where(f), "nowhere");
     struct fleet_node *silent = fleet_node_add(yard_fleet(), "silent", NULL);
@@ -31,9 +30,8 @@ static void there_is_no_place_without_a_described_node_or_without_asking(void **
     assert_string_equal(yard_where(f), "nowhere");
 }
 
-static void every_failing_check_is_named(void **state)
+static void every_failing_check_is_named(void **)
 {
-    (void)state;
     struct yard_node *n = yard_node("a");
     struct yard_function *f = yard_function("f", 1001, 1001);
     struct text rule = {"10.0.0.0/8:443/tcp"};
@@ -55,9 +53,8 @@ static void every_failing_check_is_named(void **state)
                          FAILS(GVISOR) | FAILS(IMAGES) | FAILS(CPU) | FAILS(MEMORY) | FAILS(GPU));
 }
 
-static void abilities_are_needed_only_where_they_are_asked_for(void **state)
+static void abilities_are_needed_only_where_they_are_asked_for(void **)
 {
-    (void)state;
     struct yard_node *n = yard_node("a");
     struct yard_function *f = yard_function("f", 1, 1);
     n->facts.no_images = true;
@@ -69,9 +66,8 @@ static void abilities_are_needed_only_where_they_are_asked_for(void **state)
     assert_string_equal(yard_where(f), "a");
 }
 
-static void what_fits_exactly_fits(void **state)
+static void what_fits_exactly_fits(void **)
 {
-    (void)state;
     struct yard_node *n = yard_node("a");
     struct yard_function *f = yard_function("f", 100, 100);
     (void)yard_load(n, 900, 900);
@@ -84,9 +80,8 @@ static void what_fits_exactly_fits(void **state)
     assert_string_equal(yard_where(f), "nowhere");
 }
 
-static void what_an_agent_reports_is_taken_beyond_the_node(void **state)
+static void what_an_agent_reports_is_taken_beyond_the_node(void **)
 {
-    (void)state;
     struct yard_node *n = yard_node("a");
     struct yard_function *f = yard_function("f", 0, 0);
     struct yard_instance *large = yard_load(n, 5000, 7);
@@ -96,9 +91,8 @@ static void what_an_agent_reports_is_taken_beyond_the_node(void **state)
     assert_string_equal(yard_where(f), "a");
 }
 
-static void holds_can_count_as_given_back(void **state)
+static void holds_can_count_as_given_back(void **)
 {
-    (void)state;
     struct yard_node *n = yard_node("a");
     struct yard_function *f = yard_function("f", 700, 700);
     struct fleet_hold *holds[] = {yard_load(n, 500, 100)->hold, yard_load(n, 100, 500)->hold};
@@ -110,9 +104,8 @@ static void holds_can_count_as_given_back(void **state)
     assert_int_equal(fleet_failing_empty(f->group, n->node), FAILS(CPU));
 }
 
-static void all_required_labels_must_match(void **state)
+static void all_required_labels_must_match(void **)
 {
-    (void)state;
     struct yard_node *a = yard_node("a"), *b = yard_node("b");
     struct yard_function *f = yard_function("f", 100, 100);
     f->spec.require = wanted;
@@ -126,9 +119,8 @@ static void all_required_labels_must_match(void **state)
     assert_string_equal(yard_where(f), "b");
 }
 
-static void long_labels_differ_in_their_last_byte(void **state)
+static void long_labels_differ_in_their_last_byte(void **)
 {
-    (void)state;
     static char one[300], other[300];
     memset(one, 'x', sizeof one - 1);
     memset(other, 'x', sizeof other - 2);
@@ -141,9 +133,8 @@ static void long_labels_differ_in_their_last_byte(void **state)
     assert_string_equal(yard_where(f), "b");
 }
 
-static void the_least_allocated_node_wins(void **state)
+static void the_least_allocated_node_wins(void **)
 {
-    (void)state;
     struct yard_node *a = yard_node("a"), *b = yard_node("b"), *c = yard_node("c");
     struct yard_function *f = yard_function("f", 100, 100);
     (void)yard_load(a, 500, 0);
@@ -153,9 +144,8 @@ static void the_least_allocated_node_wins(void **state)
     assert_string_equal(yard_where(f), "c");
 }
 
-static void shares_count_and_not_amounts(void **state)
+static void shares_count_and_not_amounts(void **)
 {
-    (void)state;
     (void)yard_node("small");
     struct yard_node *large = yard_node("large");
     struct yard_function *f = yard_function("f", 100, 100);
@@ -165,9 +155,8 @@ static void shares_count_and_not_amounts(void **state)
     assert_string_equal(yard_where(f), "small");
 }
 
-static void equal_scores_go_to_the_smaller_name(void **state)
+static void equal_scores_go_to_the_smaller_name(void **)
 {
-    (void)state;
     struct yard_function *f = yard_function("f", 100, 100);
     (void)yard_node("more-than-16-bytes-c");
     (void)yard_node("more-than-16-bytes-a");
@@ -177,9 +166,8 @@ static void equal_scores_go_to_the_smaller_name(void **state)
     assert_string_equal(yard_where(f), "more");
 }
 
-static void huge_nodes_do_not_overflow(void **state)
+static void huge_nodes_do_not_overflow(void **)
 {
-    (void)state;
     struct yard_node *a = yard_node("a"), *b = yard_node("b");
     struct yard_function *f = yard_function("f", UINT32_MAX, UINT64_MAX / 4);
     yard_resize(a, UINT64_MAX, UINT64_MAX);
@@ -190,9 +178,8 @@ static void huge_nodes_do_not_overflow(void **state)
     assert_int_equal(yard_failing(all, a), FAILS(MEMORY));
 }
 
-static void avoided_nodes_come_last_and_the_earliest_of_them_first(void **state)
+static void avoided_nodes_come_last_and_the_earliest_of_them_first(void **)
 {
-    (void)state;
     struct yard_node *a = yard_node("a"), *b = yard_node("b");
     struct yard_function *f = yard_function("f", 100, 100);
     struct fleet_choice choice;
@@ -208,9 +195,8 @@ static void avoided_nodes_come_last_and_the_earliest_of_them_first(void **state)
     assert_true(choice.node == a->node && !choice.avoided);
 }
 
-static void a_refusal_is_forgotten_when_told_and_with_another_revision(void **state)
+static void a_refusal_is_forgotten_when_told_and_with_another_revision(void **)
 {
-    (void)state;
     struct yard_node *a = yard_node("a");
     struct yard_function *f = yard_function("f", 100, 100);
     (void)yard_node("b");
@@ -225,9 +211,8 @@ static void a_refusal_is_forgotten_when_told_and_with_another_revision(void **st
     assert_string_equal(yard_where(f), "a");
 }
 
-static void a_snapshot_comes_before_the_score_and_behind_sparing_gpus(void **state)
+static void a_snapshot_comes_before_the_score_and_behind_sparing_gpus(void **)
 {
-    (void)state;
     struct yard_node *a = yard_node("a"), *b = yard_node("b"), *c = yard_node("c");
     struct yard_function *f = yard_function("f", 100, 100);
     (void)yard_load(b, 800, 0);
@@ -245,9 +230,8 @@ static void a_snapshot_comes_before_the_score_and_behind_sparing_gpus(void **sta
     assert_string_equal(yard_where(f), "c");
 }
 
-static void an_image_only_breaks_ties(void **state)
+static void an_image_only_breaks_ties(void **)
 {
-    (void)state;
     static const struct digest image = {{7}};
     (void)yard_node("a");
     struct yard_node *b = yard_node("b");
@@ -260,9 +244,8 @@ static void an_image_only_breaks_ties(void **state)
     assert_string_equal(yard_start(f)->node->name, "b");
 }
 
-static void stock_is_listed_once_for_ready_nodes_and_in_turn(void **state)
+static void stock_is_listed_once_for_ready_nodes_and_in_turn(void **)
 {
-    (void)state;
     struct yard_node *a = yard_node("a"), *b = yard_node("b"), *c = yard_node("c");
     struct yard_function *f = yard_function("f", 100, 100);
     struct fleet_node *out[3], *next;
@@ -282,9 +265,8 @@ static void stock_is_listed_once_for_ready_nodes_and_in_turn(void **state)
     assert_int_equal(fleet_totals(yard_fleet()).nodes, 2);
 }
 
-static void more_preferred_labels_come_before_all_but_refusals(void **state)
+static void more_preferred_labels_come_before_all_but_refusals(void **)
 {
-    (void)state;
     struct yard_node *a = yard_node("a"), *b = yard_node("b"), *c = yard_node("c");
     struct yard_function *f = yard_function("f", 500, 100);
     f->spec.prefer = wanted;
@@ -303,9 +285,8 @@ static void more_preferred_labels_come_before_all_but_refusals(void **state)
     assert_string_equal(yard_start(f)->node->name, "a");
 }
 
-static void a_spread_takes_the_value_with_the_fewest_and_is_soft(void **state)
+static void a_spread_takes_the_value_with_the_fewest_and_is_soft(void **)
 {
-    (void)state;
     struct yard_node *b = yard_node("b");
     struct yard_function *f = yard_function("f", 500, 100);
     yard_label(yard_node("a1"), "zone", "a");
@@ -323,9 +304,8 @@ static void a_spread_takes_the_value_with_the_fewest_and_is_soft(void **state)
     assert_string_equal(yard_start(f)->node->name, "0-without");
 }
 
-static void a_spread_counts_the_asked_revision_alone(void **state)
+static void a_spread_counts_the_asked_revision_alone(void **)
 {
-    (void)state;
     struct yard_node *a = yard_node("a"), *b = yard_node("b");
     struct yard_function *f = yard_function("f", 10, 10);
     (void)yard_load(b, 500, 500);
@@ -339,9 +319,8 @@ static void a_spread_counts_the_asked_revision_alone(void **state)
     assert_string_equal(yard_start(f)->node->name, "b");
 }
 
-static void instances_move_with_the_label_of_their_node(void **state)
+static void instances_move_with_the_label_of_their_node(void **)
 {
-    (void)state;
     struct yard_node *a = yard_node("a"), *b = yard_node("b");
     struct yard_function *f = yard_function("f", 10, 10);
     yard_label(a, "zone", "a");
@@ -363,9 +342,8 @@ static void shun(struct yard_function *f, struct text *name)
     yard_ask(f);
 }
 
-static void anti_affinity_is_hard_and_holds_both_ways(void **state)
+static void anti_affinity_is_hard_and_holds_both_ways(void **)
 {
-    (void)state;
     struct yard_node *n = yard_node("a");
     struct yard_function *f = yard_function("f", 1, 1), *g = yard_function("g", 1, 1);
     shun(f, &(struct text){"g"});
@@ -381,9 +359,8 @@ static void anti_affinity_is_hard_and_holds_both_ways(void **state)
     assert_string_equal(yard_where(g), "a");
 }
 
-static void the_own_name_allows_one_of_each_revision_a_node(void **state)
+static void the_own_name_allows_one_of_each_revision_a_node(void **)
 {
-    (void)state;
     struct yard_function *f = yard_function("f", 1, 1);
     (void)yard_node("a");
     shun(f, &(struct text){"f"});
@@ -395,9 +372,8 @@ static void the_own_name_allows_one_of_each_revision_a_node(void **state)
     assert_string_equal(yard_where(f), "nowhere");
 }
 
-static void a_description_that_changes_nothing_is_no_gain(void **state)
+static void a_description_that_changes_nothing_is_no_gain(void **)
 {
-    (void)state;
     struct yard_node *n = yard_gpus(yard_node("a"), 2, "T4", 16);
     yard_label(n, "zone", "a");
     struct yard_function *f = yard_function("f", 1, 1);

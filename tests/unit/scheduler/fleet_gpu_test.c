@@ -14,9 +14,8 @@ static bool is_of_kind(struct gpu_report g, const char *model, uint64_t memory)
                           &(struct function_spec){.gpu_model = model, .gpu_memory_bytes = memory});
 }
 
-static void a_model_is_asked_for_by_its_words(void **state)
+static void a_model_is_asked_for_by_its_words(void **)
 {
-    (void)state;
     const struct {
         const char *model, *wanted;
         bool fits;
@@ -50,9 +49,8 @@ static void a_model_is_asked_for_by_its_words(void **state)
     }
 }
 
-static void memory_is_at_least_what_was_asked(void **state)
+static void memory_is_at_least_what_was_asked(void **)
 {
-    (void)state;
     const struct gpu_report g = {.model = "H100", .memory_bytes = 80};
     assert_true(is_of_kind(g, "H100", 80));
     assert_false(is_of_kind(g, "H100", 81));
@@ -67,9 +65,8 @@ static void memory_is_at_least_what_was_asked(void **state)
     assert_string_equal(yard_where(f), "a");
 }
 
-static void a_mig_instance_is_asked_for_by_memory_or_profile(void **state)
+static void a_mig_instance_is_asked_for_by_memory_or_profile(void **)
 {
-    (void)state;
     const struct gpu_report g = {
         .model = "NVIDIA H100 80GB HBM3", .profile = "1g.10gb", .memory_bytes = 10};
     assert_true(is_of_kind(g, "", 10));
@@ -80,9 +77,8 @@ static void a_mig_instance_is_asked_for_by_memory_or_profile(void **state)
     assert_false(is_of_kind(g, "10gb", 10)); /* not a word of its own: 1g.10gb is one */
 }
 
-static void mig_instances_are_devices_and_their_gpu_is_none(void **state)
+static void mig_instances_are_devices_and_their_gpu_is_none(void **)
 {
-    (void)state;
     struct yard_node *n = yard_gpus(yard_node("a"), 2, "H100", 80);
     n->inventory.gpus[0].mig = true;
     n->inventory.gpus[1].parent = "0";
@@ -94,9 +90,8 @@ static void mig_instances_are_devices_and_their_gpu_is_none(void **state)
     assert_int_equal(yard_start(yard_gpu_function(1, 0, "1g.10gb"))->gpus[0], 1);
 }
 
-static void held_unwell_and_dirty_devices_are_not_given(void **state)
+static void held_unwell_and_dirty_devices_are_not_given(void **)
 {
-    (void)state;
     struct yard_node *n = yard_gpus(yard_node("a"), 5, "T4", 16);
     struct yard_function *one = yard_gpu_function(1, 0, ""), *two = yard_gpu_function(2, 0, "");
     n->inventory.gpus[1].health = GPU_HEALTH_FAILED;
@@ -116,9 +111,8 @@ static void held_unwell_and_dirty_devices_are_not_given(void **state)
     assert_int_equal(yard_start(one)->gpus[0], 3);
 }
 
-static void a_silent_driver_gives_nothing_and_holds_outlast_it(void **state)
+static void a_silent_driver_gives_nothing_and_holds_outlast_it(void **)
 {
-    (void)state;
     struct yard_node *n = yard_gpus(yard_node("a"), 2, "T4", 16);
     struct yard_function *f = yard_gpu_function(1, 0, "T4");
     n->inventory.state = GPU_STATE_SILENT;
@@ -135,18 +129,16 @@ static void a_silent_driver_gives_nothing_and_holds_outlast_it(void **state)
     assert_int_equal(choice.gpus[0], 0);
 }
 
-static void the_smallest_device_that_fits_is_taken_first(void **state)
+static void the_smallest_device_that_fits_is_taken_first(void **)
 {
-    (void)state;
     struct yard_node *n = yard_gpus(yard_node("a"), 1, "H100", 80);
     (void)yard_gpus(yard_gpus(yard_gpus(n, 1, "T4", 16), 1, "A10", 24), 1, "T4", 16);
     const struct yard_instance *i = yard_start(yard_gpu_function(3, 0, ""));
     assert_true(i->gpus[0] == 1 && i->gpus[1] == 3 && i->gpus[2] == 2);
 }
 
-static void the_most_devices_may_all_differ(void **state)
+static void the_most_devices_may_all_differ(void **)
 {
-    (void)state;
     static char models[2 * GPUS_MAX][8];
     struct yard_node *nodes[] = {yard_node("a"), yard_node("b")};
     for (unsigned i = 0; i < 2 * GPUS_MAX; i++) {
@@ -163,9 +155,8 @@ static void the_most_devices_may_all_differ(void **state)
     assert_true(i->node == nodes[0] && i->gpus[GPUS_MAX - 1] == 0);
 }
 
-static void a_share_needs_a_node_that_shares(void **state)
+static void a_share_needs_a_node_that_shares(void **)
 {
-    (void)state;
     struct yard_node *n = yard_gpus(yard_node("a"), 1, "T4", 16), *plain = yard_node("b");
     struct yard_function *f = yard_gpu_function(1, 250, "");
     n->inventory.shared = false;
@@ -178,9 +169,8 @@ static void a_share_needs_a_node_that_shares(void **state)
     assert_string_equal(yard_where(f), "a");
 }
 
-static void a_device_is_shared_within_one_function_alone(void **state)
+static void a_device_is_shared_within_one_function_alone(void **)
 {
-    (void)state;
     struct yard_node *n = yard_gpus(yard_node("a"), 1, "T4", 16);
     struct yard_function *f = yard_gpu_function(1, 999, ""), *other = yard_gpu_function(1, 1, "");
     struct yard_function *whole = yard_gpu_function(1, 0, "");
@@ -257,15 +247,13 @@ static void shares_are_adopted(unsigned nodes)
     assert_int_equal(next->gpus[0], 2);
 }
 
-static void a_new_leader_fills_the_devices_that_it_finds_shared(void **state)
+static void a_new_leader_fills_the_devices_that_it_finds_shared(void **)
 {
-    (void)state;
     with_each_policy(shares_are_adopted);
 }
 
-static void a_function_fills_its_devices_before_it_opens_another(void **state)
+static void a_function_fills_its_devices_before_it_opens_another(void **)
 {
-    (void)state;
     with_each_policy(shares_fill);
 }
 
@@ -282,15 +270,13 @@ static void single_devices_fill(unsigned nodes)
     assert_string_equal(yard_where(one), "nowhere");
 }
 
-static void single_devices_fill_a_node_before_they_break_up_another(void **state)
+static void single_devices_fill_a_node_before_they_break_up_another(void **)
 {
-    (void)state;
     with_each_policy(single_devices_fill);
 }
 
-static void gpus_are_packed(void **state)
+static void gpus_are_packed(void **)
 {
-    (void)state;
     (void)yard_gpus(yard_node("a"), 3, "T4", 16);
     struct yard_node *b = yard_gpus(yard_node("b"), 2, "T4", 16),
                      *c = yard_gpus(yard_node("c"), 1, "T4", 16);
@@ -306,9 +292,8 @@ static void gpus_are_packed(void **state)
     assert_string_equal(yard_where(one), "b");
 }
 
-static void a_snapshot_decides_between_equal_nodes_with_gpus(void **state)
+static void a_snapshot_decides_between_equal_nodes_with_gpus(void **)
 {
-    (void)state;
     (void)yard_gpus(yard_node("a"), 2, "T4", 16);
     struct yard_node *b = yard_gpus(yard_node("b"), 2, "T4", 16);
     struct yard_function *f = yard_gpu_function(1, 0, "");
@@ -316,9 +301,8 @@ static void a_snapshot_decides_between_equal_nodes_with_gpus(void **state)
     assert_string_equal(yard_where(f), "b");
 }
 
-static void a_function_without_gpus_leaves_them_to_others(void **state)
+static void a_function_without_gpus_leaves_them_to_others(void **)
 {
-    (void)state;
     struct yard_node *a = yard_gpus(yard_node("a"), 2, "T4", 16), *b = yard_node("b");
     struct yard_function *f = yard_function("f", 100, 100);
     (void)yard_load(b, 900, 0);
@@ -331,9 +315,8 @@ static void a_function_without_gpus_leaves_them_to_others(void **state)
     assert_string_equal(yard_where(f), "a"); /* Nobody can have those. */
 }
 
-static void room_spares_a_model_that_others_ask_for(void **state)
+static void room_spares_a_model_that_others_ask_for(void **)
 {
-    (void)state;
     (void)yard_gpus(yard_node("rare"), 2, "H100", 80);
     (void)yard_gpus(yard_node("usual"), 8, "T4", 16);
     struct yard_function *any = yard_gpu_function(1, 0, "");
@@ -344,9 +327,8 @@ static void room_spares_a_model_that_others_ask_for(void **state)
     assert_string_equal(yard_where(any), "rare");
 }
 
-static void room_spares_the_cpu_that_idle_devices_need(void **state)
+static void room_spares_the_cpu_that_idle_devices_need(void **)
 {
-    (void)state;
     struct yard_node *tight = yard_gpus(yard_node("tight"), 2, "T4", 16);
     struct yard_node *ample = yard_gpus(yard_node("ample"), 3, "T4", 16);
     struct yard_function *plain = yard_function("f", 500, 10), *gpu = yard_gpu_function(1, 0, "");
@@ -365,9 +347,8 @@ static void mix_note(struct gpu_mix *mix, struct tags *tags, struct shape s, uns
     }
 }
 
-static void the_rest_of_a_device_is_worth_its_best_filling(void **state)
+static void the_rest_of_a_device_is_worth_its_best_filling(void **)
 {
-    (void)state;
     static struct gpu_mix mix;
     struct tags tags = {};
     struct gpu_prices prices;
@@ -385,9 +366,8 @@ static void the_rest_of_a_device_is_worth_its_best_filling(void **state)
     gpu_mix_close(&mix, &tags);
 }
 
-static void the_mix_keeps_what_is_frequent_among_more_shapes_than_it_can_count(void **state)
+static void the_mix_keeps_what_is_frequent_among_more_shapes_than_it_can_count(void **)
 {
-    (void)state;
     static struct gpu_mix mix;
     const struct shape frequent = {.gpus = 1, .gpu_millis = 1000, .cpu_millis = 1};
     struct tags tags = {};

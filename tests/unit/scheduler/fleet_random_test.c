@@ -579,51 +579,44 @@ static uint64_t play(const struct scene *scene, uint64_t seed, size_t operations
     return trail;
 }
 
-static void the_index_equals_a_scan_among_nodes_that_are_alike(void **state)
+static void the_index_equals_a_scan_among_nodes_that_are_alike(void **)
 {
-    (void)state;
     (void)play(&(struct scene){.nodes = 100, .functions = 8, .alike = true}, 1, OPERATIONS);
 }
 
-static void the_index_equals_a_scan_while_nobody_asks_for_gpus(void **state)
+static void the_index_equals_a_scan_while_nobody_asks_for_gpus(void **)
 {
-    (void)state;
     (void)play(&(struct scene){.nodes = 90, .functions = 6, .gpu_nodes_percent = 40}, 2,
                OPERATIONS);
 }
 
-static void the_index_equals_a_scan_with_more_tags_than_marks(void **state)
+static void the_index_equals_a_scan_with_more_tags_than_marks(void **)
 {
-    (void)state;
     (void)play(&(struct scene){.nodes = NODES_MAX, .functions = FUNCTIONS_MAX}, 3, OPERATIONS);
 }
 
-static void the_index_equals_a_scan_with_reserved_nodes(void **state)
+static void the_index_equals_a_scan_with_reserved_nodes(void **)
 {
-    (void)state;
     (void)play(&(struct scene){.nodes = 100, .functions = 8, .reserves = true}, 6, OPERATIONS);
 }
 
 static const struct scene gpus = {
     .nodes = 100, .functions = 12, .gpu_nodes_percent = 80, .asks_gpus = true};
 
-static void gpus_are_given_within_capacity_and_constraints(void **state)
+static void gpus_are_given_within_capacity_and_constraints(void **)
 {
-    (void)state;
     (void)play(&gpus, 4, OPERATIONS);
 }
 
-static void so_they_are_where_nodes_come_into_the_lists_and_leave_them(void **state)
+static void so_they_are_where_nodes_come_into_the_lists_and_leave_them(void **)
 {
-    (void)state;
     (void)play(
         &(struct scene){.nodes = 44, .functions = 5, .gpu_nodes_percent = 90, .asks_gpus = true}, 5,
         OPERATIONS);
 }
 
-static void equal_calls_give_equal_decisions_at_other_addresses(void **state)
+static void equal_calls_give_equal_decisions_at_other_addresses(void **)
 {
-    (void)state;
     enum { OBSTACLES = 4000, SHORT = 6000 };
     static void *obstacles[OBSTACLES];
     const uint64_t first = play(&gpus, 6, SHORT);

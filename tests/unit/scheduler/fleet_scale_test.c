@@ -40,9 +40,8 @@ static void starts_are_cheap(struct yard_function *f)
     assert_in_range((fleet_looks(yard_fleet()) - before) / DECISIONS, 1, LOOKS_MAX);
 }
 
-static void few_nodes_are_looked_at_whatever_the_manifest_says(void **state)
+static void few_nodes_are_looked_at_whatever_the_manifest_says(void **)
 {
-    (void)state;
     nodes_add();
     starts_are_cheap(function_add());
     struct yard_function *f = function_add();
@@ -69,9 +68,8 @@ static void few_nodes_are_looked_at_whatever_the_manifest_says(void **state)
     starts_are_cheap(f);
 }
 
-static void full_nodes_are_not_looked_at_whichever_resource_they_lack(void **state)
+static void full_nodes_are_not_looked_at_whichever_resource_they_lack(void **)
 {
-    (void)state;
     nodes_add();
     struct yard_function *load = yard_function("load", 0, 0);
     for (unsigned i = 0; i < NODES; i++) {
@@ -85,9 +83,8 @@ static void full_nodes_are_not_looked_at_whichever_resource_they_lack(void **sta
     starts_are_cheap(function_add());
 }
 
-static void few_nodes_with_gpus_are_weighed(void **state)
+static void few_nodes_with_gpus_are_weighed(void **)
 {
-    (void)state;
     nodes_add();
     for (unsigned i = 0; i < NODES; i++) {
         (void)yard_gpus(nodes[i], 2U << i % 2, i % 5 == 0 ? "H100" : "T4", 16);
@@ -97,9 +94,8 @@ static void few_nodes_with_gpus_are_weighed(void **state)
     starts_are_cheap(function_add());
 }
 
-static void what_fits_nowhere_looks_only_at_nodes_that_have_gained(void **state)
+static void what_fits_nowhere_looks_only_at_nodes_that_have_gained(void **)
 {
-    (void)state;
     nodes_add();
     struct yard_function *f = yard_function("f", 60000, 1), *load = yard_function("load", 5000, 1);
     struct yard_instance *last = NULL;

@@ -27,9 +27,8 @@ static struct yard_function *function_with(const char *name, uint64_t disk_bytes
     return f;
 }
 
-static void scratch_disks_are_counted_until_their_instances_end(void **state)
+static void scratch_disks_are_counted_until_their_instances_end(void **)
 {
-    (void)state;
     struct yard_node *old = yard_node("old"), *n = node_with("n", &empty);
     struct yard_function *f = function_with("f", 50, NULL);
     assert_int_equal(yard_failing(f, old), FAILS(DISK));
@@ -42,9 +41,8 @@ static void scratch_disks_are_counted_until_their_instances_end(void **state)
     assert_string_equal(yard_where(f), "n");
 }
 
-static void a_cache_counts_once_at_its_real_size_and_only_while_mounted(void **state)
+static void a_cache_counts_once_at_its_real_size_and_only_while_mounted(void **)
 {
-    (void)state;
     static struct volume_use small = {.cache = "weights", .bytes = 20};
     static struct volume_use grown = {.cache = "weights", .bytes = 101};
     struct yard_node *n = node_with("n", &filled);
@@ -60,9 +58,8 @@ static void a_cache_counts_once_at_its_real_size_and_only_while_mounted(void **s
                      FAILS(DISK));
 }
 
-static void a_namespace_leaves_a_quarter_where_there_are_others(void **state)
+static void a_namespace_leaves_a_quarter_where_there_are_others(void **)
 {
-    (void)state;
     struct yard_node *n = node_with("n", &empty);
     struct yard_function *greedy = function_with("a/greedy", 76, NULL);
     fleet_disks_share(yard_fleet(), true);
@@ -76,9 +73,8 @@ static void a_namespace_leaves_a_quarter_where_there_are_others(void **state)
     assert_string_equal(yard_where(greedy), "n");
 }
 
-static void a_node_with_the_cache_comes_first_however_busy(void **state)
+static void a_node_with_the_cache_comes_first_however_busy(void **)
 {
-    (void)state;
     static struct volume_use use = {.cache = "weights", .bytes = 20};
     struct yard_function *f = function_with("f", 0, &use);
     (void)node_with("a", &empty);
@@ -96,9 +92,8 @@ static void a_node_with_the_cache_comes_first_however_busy(void **state)
     assert_string_equal(yard_where(f), "n40");
 }
 
-static void spreading_comes_before_the_cache(void **state)
+static void spreading_comes_before_the_cache(void **)
 {
-    (void)state;
     static struct volume_use use = {.cache = "weights", .bytes = 20};
     struct yard_function *f = function_with("f", 0, &use);
     f->spec.spread = "node";
@@ -110,9 +105,8 @@ static void spreading_comes_before_the_cache(void **state)
     assert_string_equal(yard_where(f), "b");
 }
 
-static void a_directory_is_required_for_the_namespace_and_the_access(void **state)
+static void a_directory_is_required_for_the_namespace_and_the_access(void **)
 {
-    (void)state;
     static struct text namespaces[] = {{"team"}};
     static struct directory_report up = {
         .name = "data", .namespaces = namespaces, .namespaces_count = 1, .problem = ""};
@@ -137,9 +131,8 @@ static void a_directory_is_required_for_the_namespace_and_the_access(void **stat
     assert_int_equal(yard_failing(function_with("other/f", 0, &reads), b), FAILS(DIRECTORY));
 }
 
-static void phi_writes_only_to_a_directory_that_is_declared_encrypted(void **state)
+static void phi_writes_only_to_a_directory_that_is_declared_encrypted(void **)
 {
-    (void)state;
     static struct text all[] = {{"*"}};
     static struct directory_report directories[] = {
         {.name = "plain", .namespaces = all, .namespaces_count = 1, .write = true, .problem = ""},

@@ -20,9 +20,8 @@ struct fleet *yard_fleet(void)
     return yard.fleet;
 }
 
-int yard_clear(void **state)
+int yard_clear(void **)
 {
-    (void)state;
     fleet_check(yard_fleet());
     for (struct yard_node *n = yard.nodes; n != NULL; n = n->next) {
         n->facts.ready = false;

@@ -163,12 +163,11 @@ static void ports_survive_a_snapshot_and_a_restore(void **state)
     arena_close(&a);
 }
 
-static void another_function_gets_a_freed_port_only_after_its_rest(void **state)
+static void another_function_gets_a_freed_port_only_after_its_rest(void **)
 {
     struct port_table t = {};
     const struct port_range range = {8501, 1};
     uint32_t port = 0;
-    (void)state;
     assert_int_equal(port_table_put(&t, "shop/a", 8501, 1, NULL).code, STATUS_OK);
     assert_int_equal(port_table_put(&t, "b", 8501, 1, NULL).code, STATUS_CONFLICT);
     assert_int_equal(port_table_put(&t, "b", 443, 1, NULL).code, STATUS_INVALID);
@@ -196,12 +195,11 @@ static uint32_t choice(const struct port_table *t, const char *function, const c
     return status_is_ok(s) ? port : 0;
 }
 
-static void a_finished_run_leaves_its_ports_to_the_next_run_of_its_owner(void **state)
+static void a_finished_run_leaves_its_ports_to_the_next_run_of_its_owner(void **)
 {
     struct port_table first = {}, t = {};
     struct arena a = {};
     struct state exported = {};
-    (void)state;
     assert_int_equal(port_table_put(&first, "shop/api-r1", 8501, 1, NULL).code, STATUS_OK);
     assert_int_equal(port_table_put(&first, "shop/page-r1", 8502, 1, NULL).code, STATUS_OK);
     assert_int_equal(choice(&first, "shop/page-r2", "user/ann"), 0);
@@ -291,12 +289,11 @@ static void some_functions_get_no_port(void **state)
     assert_null(k->ports.entries);
 }
 
-static void the_settings_refuse_bad_values(void **state)
+static void the_settings_refuse_bad_values(void **)
 {
     const char *const ranges[] = {"8501",        "1023-1030", "9-8",   "9001-9000", "2000-3000",
                                   "65535-65536", "8501-",     "-8501", "8501-8502x"};
     const char *const hosts[] = {"a b/c", "*", "*.com", "a.test:443", "1.2.3", "Upper.test"};
-    (void)state;
     for (size_t i = 0; i < sizeof ranges / sizeof ranges[0]; i++) {
         assert_int_equal(setting_check(FUNCTIONS_PORTS_SETTING, ranges[i], NULL).code,
                          STATUS_INVALID);

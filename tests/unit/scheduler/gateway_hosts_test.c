@@ -26,11 +26,10 @@ static void hosts_expect(const struct catalog *c, struct gateway_claim claim, co
     assert_string_equal(out.text, wanted);
 }
 
-static void a_gateway_chooses_no_name_and_no_public_address(void **state)
+static void a_gateway_chooses_no_name_and_no_public_address(void **)
 {
     const struct catalog c = {};
     const char *const claimed = "bank.test,*.test,10.0.0.2,203.0.113.9,198.51.100.1,2001:db8::1";
-    (void)state;
     hosts_expect(&c, (struct gateway_claim){.peer = "10.0.0.2:1", .addresses = claimed},
                  "10.0.0.2," OWN);
     hosts_expect(&c, (struct gateway_claim){.peer = "[::ffff:203.0.113.9]:1", .addresses = claimed},
@@ -44,14 +43,13 @@ static void a_gateway_chooses_no_name_and_no_public_address(void **state)
                  "10.0.0.2,2001:db8::1," OWN);
 }
 
-static void an_operator_adds_names(void **state)
+static void an_operator_adds_names(void **)
 {
     struct catalog c = {};
     struct host_list out;
     const struct command scheduler = {.type = COMMAND_SCHEDULER_PUT,
                                       .by = "",
                                       .command_scheduler_put = {"box", "192.0.2.7:7400"}};
-    (void)state;
     assert_true(status_is_ok(catalog_apply(&c, 1, &scheduler, NULL)));
     assert_true(status_is_ok(catalog_setting_put(&c, "gateways.names", "a.test, fd00:0::1", NULL)));
     assert_true(status_is_ok(catalog_setting_put(&c, "functions.domain", "fn.test", NULL)));
@@ -63,11 +61,10 @@ static void an_operator_adds_names(void **state)
     catalog_close(&c);
 }
 
-static void the_names_of_one_gateway_are_in_no_other_certificate(void **state)
+static void the_names_of_one_gateway_are_in_no_other_certificate(void **)
 {
     struct catalog c = {};
     struct gateway_claim claim = {.peer = "10.0.0.2:1", .addresses = "10.0.0.2"};
-    (void)state;
     assert_true(status_is_ok(catalog_setting_put(&c, "gateway.w2.names", "203.0.113.2", NULL)));
     hosts_expect(&c, claim, "10.0.0.2," OWN);
     assert_true(status_is_ok(catalog_setting_put(&c, "gateway.box.names", "203.0.113.1", NULL)));
@@ -77,14 +74,13 @@ static void the_names_of_one_gateway_are_in_no_other_certificate(void **state)
     catalog_close(&c);
 }
 
-static void a_gateway_that_is_named_by_an_address_follows_its_machine(void **state)
+static void a_gateway_that_is_named_by_an_address_follows_its_machine(void **)
 {
     struct catalog c = {};
     const struct command scheduler = {
         .type = COMMAND_SCHEDULER_PUT, .by = "", .command_scheduler_put = {"box", "10.0.0.3:7400"}};
     struct gateway_claim claim = {
         .gateway = "10.0.0.2", .peer = "127.0.0.1:1", .addresses = "172.17.0.1,10.0.0.3"};
-    (void)state;
     assert_true(status_is_ok(catalog_apply(&c, 1, &scheduler, NULL)));
     hosts_expect(&c, claim, "10.0.0.3,172.17.0.1,10.0.0.2," OWN);
     claim.peer = "10.0.0.4:1";
@@ -93,7 +89,7 @@ static void a_gateway_that_is_named_by_an_address_follows_its_machine(void **sta
     catalog_close(&c);
 }
 
-static void the_certificate_is_no_identity_and_belongs_to_one_gateway(void **state)
+static void the_certificate_is_no_identity_and_belongs_to_one_gateway(void **)
 {
     enum { NOW_S = 1800000000 };
     const struct https_terms terms = {.gateway = {"box"},
@@ -103,7 +99,6 @@ static void the_certificate_is_no_identity_and_belongs_to_one_gateway(void **sta
     char *ca, *ca_key, *other, *other_key, *csr, *key, *cert;
     struct https_terms read;
     struct identity id;
-    (void)state;
     assert_true(status_is_ok(pki_ca_create(&(struct name){"c"}, NOW_S, 999, &ca, &ca_key, NULL)));
     assert_true(
         status_is_ok(pki_ca_create(&(struct name){"c"}, NOW_S, 999, &other, &other_key, NULL)));

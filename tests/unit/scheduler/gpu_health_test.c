@@ -131,9 +131,8 @@ static void expect_answer(const char *what, const char *name, const char *text)
 
 /* ---- Failed ---- */
 
-static void an_instance_on_a_failed_gpu_gets_no_call_and_is_replaced(void **state)
+static void an_instance_on_a_failed_gpu_gets_no_call_and_is_replaced(void **)
 {
-    (void)state;
     have_gpus(3);
     have_instances(2);
     gpu_becomes(1, GPU_HEALTH_FAILED);
@@ -147,9 +146,8 @@ static void an_instance_on_a_failed_gpu_gets_no_call_and_is_replaced(void **stat
     expect_answer("why", "f", "holds GPU GPU-1, which is failed: Xid 79; it takes no new work");
 }
 
-static void a_call_waits_rather_than_going_to_the_only_failed_gpu(void **state)
+static void a_call_waits_rather_than_going_to_the_only_failed_gpu(void **)
 {
-    (void)state;
     have_gpus(1);
     have_instances(1);
     gpu_becomes(1, GPU_HEALTH_FAILED);
@@ -159,9 +157,8 @@ static void a_call_waits_rather_than_going_to_the_only_failed_gpu(void **state)
     assert_false(said("invoke"));
 }
 
-static void a_session_leaves_a_failed_gpu(void **state)
+static void a_session_leaves_a_failed_gpu(void **)
 {
-    (void)state;
     have_gpus(2);
     w->spec.web_affinity = true;
     have_instances(2);
@@ -172,17 +169,15 @@ static void a_session_leaves_a_failed_gpu(void **state)
 
 static size_t closed_bytes;
 
-static void closed_note(void *data, uint64_t peer, const struct message *m)
+static void closed_note(void *, uint64_t peer, const struct message *m)
 {
-    (void)data;
     if (peer == AGENT_2 && m->type == MESSAGE_GATEWAY_LIST) {
         closed_bytes = m->gateway_list.closed.size;
     }
 }
 
-static void the_answer_to_the_report_closes_the_instance_to_gateways(void **state)
+static void the_answer_to_the_report_closes_the_instance_to_gateways(void **)
 {
-    (void)state;
     have_gpus(1);
     have_instances(1);
     node_find(w->core, "n2")->routed_us = w->now.mono_us;
@@ -193,9 +188,8 @@ static void the_answer_to_the_report_closes_the_instance_to_gateways(void **stat
     assert_int_equal(closed_bytes, sizeof(uint64_t));
 }
 
-static void work_that_hangs_on_a_failed_gpu_is_ended_after_stream_grace(void **state)
+static void work_that_hangs_on_a_failed_gpu_is_ended_after_stream_grace(void **)
 {
-    (void)state;
     have_gpus(2);
     w->spec.concurrency = 1;
     have_instances(1);
@@ -215,9 +209,8 @@ static void work_that_hangs_on_a_failed_gpu_is_ended_after_stream_grace(void **s
     assert_int_equal(place_of(waits), 2);
 }
 
-static void a_full_quota_admits_the_replacement(void **state)
+static void a_full_quota_admits_the_replacement(void **)
 {
-    (void)state;
     have_gpus(2);
     user_admin(w, ++requests, "setting.set", "namespace.default.gpus", "value", "1");
     assert_true(said("OK"));
@@ -228,9 +221,8 @@ static void a_full_quota_admits_the_replacement(void **state)
     assert_true(said("a2 start i2 f GPU-2\n"));
 }
 
-static void after_a_recovery_the_work_finishes_and_the_instance_stays_closed(void **state)
+static void after_a_recovery_the_work_finishes_and_the_instance_stays_closed(void **)
 {
-    (void)state;
     have_gpus(1);
     have_instances(1);
     const struct attempt *a = send_get();
@@ -249,9 +241,8 @@ static void after_a_recovery_the_work_finishes_and_the_instance_stays_closed(voi
     assert_true(said("a2 start i2 f GPU-1\n"));
 }
 
-static void the_end_of_a_drain_does_not_open_an_instance_on_a_failed_gpu(void **state)
+static void the_end_of_a_drain_does_not_open_an_instance_on_a_failed_gpu(void **)
 {
-    (void)state;
     have_gpus(1);
     have_instances(1);
     (void)send_get();
@@ -263,9 +254,8 @@ static void the_end_of_a_drain_does_not_open_an_instance_on_a_failed_gpu(void **
     assert_int_equal(place_of(send_get()), 0);
 }
 
-static void an_old_revision_does_not_serve_on_a_failed_gpu(void **state)
+static void an_old_revision_does_not_serve_on_a_failed_gpu(void **)
 {
-    (void)state;
     have_gpus(2);
     have_instances(1);
     world_deploy(w, "f", 3);
@@ -275,9 +265,8 @@ static void an_old_revision_does_not_serve_on_a_failed_gpu(void **state)
     assert_int_equal(place_of(send_get()), 0);
 }
 
-static void a_start_on_a_failed_gpu_is_stopped_and_is_no_failure(void **state)
+static void a_start_on_a_failed_gpu_is_stopped_and_is_no_failure(void **)
 {
-    (void)state;
     have_gpus(2);
     world_deploy(w, "f", 2);
     const struct attempt *a = send_get();
@@ -290,9 +279,8 @@ static void a_start_on_a_failed_gpu_is_stopped_and_is_no_failure(void **state)
     assert_int_equal(core_stats(w->core).starts_failed, 0);
 }
 
-static void one_failed_gpu_of_several_closes_the_instance(void **state)
+static void one_failed_gpu_of_several_closes_the_instance(void **)
 {
-    (void)state;
     have_gpus(3);
     w->spec.gpu_count = 2;
     have_instances(1);
@@ -302,9 +290,8 @@ static void one_failed_gpu_of_several_closes_the_instance(void **state)
     assert_true(said("a2 stop i1 its GPU has failed\n"));
 }
 
-static void all_instances_that_share_a_failed_gpu_leave(void **state)
+static void all_instances_that_share_a_failed_gpu_leave(void **)
 {
-    (void)state;
     have_gpus(2);
     w->spec.gpu_share_millis = 500;
     have_instances(2);
@@ -313,9 +300,8 @@ static void all_instances_that_share_a_failed_gpu_leave(void **state)
     assert_true(said("a2 stop i1") && said("a2 stop i2") && said("a2 start i4 f GPU-2\n"));
 }
 
-static void a_failed_mig_instance_spares_its_siblings(void **state)
+static void a_failed_mig_instance_spares_its_siblings(void **)
 {
-    (void)state;
     have_gpus(3);
     gpus[0].parent = gpus[1].parent = "GPU-3";
     gpus[2].mig = true;
@@ -326,9 +312,8 @@ static void a_failed_mig_instance_spares_its_siblings(void **state)
     assert_true(said("a2 stop i1") && !said("a2 stop i2"));
 }
 
-static void a_durable_attempt_that_fails_with_its_gpu_uses_no_retry(void **state)
+static void a_durable_attempt_that_fails_with_its_gpu_uses_no_retry(void **)
 {
-    (void)state;
     have_gpus(2);
     have_instances(1);
     user_spawn(w, 1, ++requests, &(struct spawn){});
@@ -363,21 +348,18 @@ static void expect_an_end_with_the_third_gpu(enum status_code code)
     assert_int_equal(jobs_find(&w->core->catalog.jobs, invocation_n(w, 1))->state, INVOCATION_DEAD);
 }
 
-static void a_job_that_fails_with_gpu_after_gpu_uses_its_retries(void **state)
+static void a_job_that_fails_with_gpu_after_gpu_uses_its_retries(void **)
 {
-    (void)state;
     expect_an_end_with_the_third_gpu(STATUS_FAILED);
 }
 
-static void a_job_that_hangs_with_gpu_after_gpu_uses_its_retries(void **state)
+static void a_job_that_hangs_with_gpu_after_gpu_uses_its_retries(void **)
 {
-    (void)state;
     expect_an_end_with_the_third_gpu(STATUS_UNKNOWN);
 }
 
-static void an_invocation_that_may_run_once_is_not_repeated_after_its_error(void **state)
+static void an_invocation_that_may_run_once_is_not_repeated_after_its_error(void **)
 {
-    (void)state;
     have_gpus(2);
     have_instances(2);
     user_spawn(w, 1, ++requests, &(struct spawn){.once = true});
@@ -388,9 +370,8 @@ static void an_invocation_that_may_run_once_is_not_repeated_after_its_error(void
     assert_false(said("invoke v1.2"));
 }
 
-static void a_canary_on_a_failed_gpu_gets_no_call_and_no_blame(void **state)
+static void a_canary_on_a_failed_gpu_gets_no_call_and_no_blame(void **)
 {
-    (void)state;
     have_a_canary();
     const struct attempt *a = send_get();
     for (unsigned k = 0; k < 4 && place_of(a) != 2; k++) {
@@ -405,9 +386,8 @@ static void a_canary_on_a_failed_gpu_gets_no_call_and_no_blame(void **state)
     }
 }
 
-static void a_sandbox_goes_on_and_is_listed_with_its_failed_gpu(void **state)
+static void a_sandbox_goes_on_and_is_listed_with_its_failed_gpu(void **)
 {
-    (void)state;
     have_gpus(1);
     world_deploy(w, "f", 2);
     user_spawn(w, 1, ++requests, &(struct spawn){.hold = HOLD_EXEC, .timeout_ms = HOUR_MS});
@@ -423,9 +403,8 @@ static void a_sandbox_goes_on_and_is_listed_with_its_failed_gpu(void **state)
 
 /* ---- What an inventory proves ---- */
 
-static void a_gpu_that_is_no_longer_listed_has_failed(void **state)
+static void a_gpu_that_is_no_longer_listed_has_failed(void **)
 {
-    (void)state;
     have_gpus(2);
     have_instances(2);
     inventory.gpus_count = 1;
@@ -440,9 +419,8 @@ static void a_gpu_that_is_no_longer_listed_has_failed(void **state)
     assert_true(said("a2 stop i1 its GPU has failed\n"));
 }
 
-static void an_agent_that_cannot_read_its_driver_closes_nothing(void **state)
+static void an_agent_that_cannot_read_its_driver_closes_nothing(void **)
 {
-    (void)state;
     static const enum gpu_state states[] = {GPU_STATE_STARTING, GPU_STATE_FAILING, GPU_STATE_SILENT,
                                             GPU_STATE_OFF, GPU_STATE_NONE};
     have_gpus(1);
@@ -455,9 +433,8 @@ static void an_agent_that_cannot_read_its_driver_closes_nothing(void **state)
     }
 }
 
-static void an_xid_that_leaves_the_gpu_healthy_closes_nothing(void **state)
+static void an_xid_that_leaves_the_gpu_healthy_closes_nothing(void **)
 {
-    (void)state;
     have_gpus(2);
     have_instances(1);
     gpus[0].xid = 31;
@@ -467,9 +444,8 @@ static void an_xid_that_leaves_the_gpu_healthy_closes_nothing(void **state)
     assert_false(said("stop") || said("start"));
 }
 
-static void a_new_leader_sends_nothing_to_a_failed_gpu(void **state)
+static void a_new_leader_sends_nothing_to_a_failed_gpu(void **)
 {
-    (void)state;
     have_gpus(2);
     have_instances(1);
     world_follow(w, "");
@@ -485,9 +461,8 @@ static void a_new_leader_sends_nothing_to_a_failed_gpu(void **state)
 
 /* ---- Degraded ---- */
 
-static void an_instance_on_a_degraded_gpu_serves_until_it_is_replaced(void **state)
+static void an_instance_on_a_degraded_gpu_serves_until_it_is_replaced(void **)
 {
-    (void)state;
     have_gpus(2);
     have_instances(1);
     gpu_becomes(1, GPU_HEALTH_DEGRADED);
@@ -503,9 +478,8 @@ static void an_instance_on_a_degraded_gpu_serves_until_it_is_replaced(void **sta
     assert_int_equal(call_once(), 2);
 }
 
-static void an_idle_function_keeps_the_only_gpu_although_it_is_degraded(void **state)
+static void an_idle_function_keeps_the_only_gpu_although_it_is_degraded(void **)
 {
-    (void)state;
     have_gpus(1);
     have_one_without_minimum();
     gpu_becomes(1, GPU_HEALTH_DEGRADED);
@@ -515,9 +489,8 @@ static void an_idle_function_keeps_the_only_gpu_although_it_is_degraded(void **s
     assert_int_equal(call_once(), 1);
 }
 
-static void a_lull_does_not_end_an_instance_that_the_load_needs(void **state)
+static void a_lull_does_not_end_an_instance_that_the_load_needs(void **)
 {
-    (void)state;
     have_gpus(2);
     w->spec.concurrency = 1;
     world_deploy(w, "f", 2);
@@ -532,9 +505,8 @@ static void a_lull_does_not_end_an_instance_that_the_load_needs(void **state)
     assert_false(said("stop"));
 }
 
-static void a_start_on_a_degraded_gpu_goes_on(void **state)
+static void a_start_on_a_degraded_gpu_goes_on(void **)
 {
-    (void)state;
     have_gpus(1);
     world_deploy(w, "f", 2);
     const struct attempt *a = send_get();
@@ -545,9 +517,8 @@ static void a_start_on_a_degraded_gpu_goes_on(void **state)
     expect_answer("instances", "f", "notice=its GPU is degraded");
 }
 
-static void an_instance_stays_when_its_degraded_gpu_recovers(void **state)
+static void an_instance_stays_when_its_degraded_gpu_recovers(void **)
 {
-    (void)state;
     have_gpus(1);
     have_instances(1);
     gpu_becomes(1, GPU_HEALTH_DEGRADED);
@@ -559,9 +530,8 @@ static void an_instance_stays_when_its_degraded_gpu_recovers(void **state)
     expect_answer("why", "f", "the GPU of an instance on n2 is healthy again");
 }
 
-static void a_degraded_gpu_that_fails_closes_its_instance(void **state)
+static void a_degraded_gpu_that_fails_closes_its_instance(void **)
 {
-    (void)state;
     have_gpus(1);
     have_instances(1);
     gpu_becomes(1, GPU_HEALTH_DEGRADED);
@@ -569,9 +539,8 @@ static void a_degraded_gpu_that_fails_closes_its_instance(void **state)
     assert_int_equal(place_of(send_get()), 0);
 }
 
-static void an_instance_on_a_degraded_gpu_outlives_its_agent_and_its_leader(void **state)
+static void an_instance_on_a_degraded_gpu_outlives_its_agent_and_its_leader(void **)
 {
-    (void)state;
     have_gpus(1);
     have_one_without_minimum();
     gpu_becomes(1, GPU_HEALTH_DEGRADED);
@@ -592,9 +561,8 @@ static void an_instance_on_a_degraded_gpu_outlives_its_agent_and_its_leader(void
     expect_answer("instances", "f", "notice=its GPU is degraded");
 }
 
-static void a_canary_on_a_degraded_gpu_outlives_a_silence_of_its_node(void **state)
+static void a_canary_on_a_degraded_gpu_outlives_a_silence_of_its_node(void **)
 {
-    (void)state;
     have_a_canary();
     gpu_becomes(2, GPU_HEALTH_DEGRADED);
     world_run(w, 1000);
@@ -610,9 +578,8 @@ static void a_canary_on_a_degraded_gpu_outlives_a_silence_of_its_node(void **sta
     assert_true(call_once() == 2 || call_once() == 2 || call_once() == 2);
 }
 
-static void a_drain_ends_an_instance_on_a_degraded_gpu(void **state)
+static void a_drain_ends_an_instance_on_a_degraded_gpu(void **)
 {
-    (void)state;
     have_gpus(1);
     have_instances(1);
     gpu_becomes(1, GPU_HEALTH_DEGRADED);

@@ -92,9 +92,8 @@ static unsigned listed(const char *text)
         assert_int_equal(listed("notice="), notified);                                             \
     } while (0)
 
-static void a_hold_above_the_share_ends_after_its_notice(void **state)
+static void a_hold_above_the_share_ends_after_its_notice(void **)
 {
-    (void)state;
     boxes("ai/box", 4, 250);
     const struct load *api = jobs("shop/api", 1, 250);
     AFTER(2, 4, 1);
@@ -116,9 +115,8 @@ static void a_hold_above_the_share_ends_after_its_notice(void **state)
     assert_int_equal(workload_held(l, api), 1);
 }
 
-static void waiting_holds_do_not_take_the_capacity_back(void **state)
+static void waiting_holds_do_not_take_the_capacity_back(void **)
 {
-    (void)state;
     boxes("ai/box", 6, 250);
     boxes("ai/other", 1, 250);
     AFTER(100, 4, 0);
@@ -127,9 +125,8 @@ static void waiting_holds_do_not_take_the_capacity_back(void **state)
     assert_int_equal(workload_held(l, api), 1);
 }
 
-static void many_holds_get_notice_together_down_to_the_share(void **state)
+static void many_holds_get_notice_together_down_to_the_share(void **)
 {
-    (void)state;
     boxes("ai/box", 40, 25);
     const struct load *batch = jobs("shop/batch", 30, 25);
     AFTER(5, 40, 20);
@@ -138,9 +135,8 @@ static void many_holds_get_notice_together_down_to_the_share(void **state)
 }
 
 /* Neither the team's own jobs there nor a third team lower its share of n1. */
-static void work_on_nodes_that_the_claimant_cannot_use_costs_no_hold(void **state)
+static void work_on_nodes_that_the_claimant_cannot_use_costs_no_hold(void **)
 {
-    (void)state;
     static struct pair zone = {.key = "zone", .value = "a"};
     user_admin(l->world, 1, "node.label", "n1", zone.key, zone.value);
     boxes("ai/box", 4, 250);
@@ -156,9 +152,8 @@ static void work_on_nodes_that_the_claimant_cannot_use_costs_no_hold(void **stat
     assert_int_equal(workload_held(l, pinned), 2);
 }
 
-static void work_on_reserved_nodes_costs_no_hold_elsewhere(void **state)
+static void work_on_reserved_nodes_costs_no_hold_elsewhere(void **)
 {
-    (void)state;
     boxes("ai/box", 1, 250);
     jobs("shop/large", 1, 750);
     run_s(2);
@@ -170,9 +165,8 @@ static void work_on_reserved_nodes_costs_no_hold_elsewhere(void **state)
     assert_int_equal(workload_held(l, train), 1);
 }
 
-static void a_hold_yields_to_the_namespace_that_has_reserved_its_node(void **state)
+static void a_hold_yields_to_the_namespace_that_has_reserved_its_node(void **)
 {
-    (void)state;
     boxes("ai/box", 1, 250);
     const struct load *large = jobs("shop/large", 1, 1000);
     workload_set(l, "namespace.shop.nodes", "n1");
@@ -181,9 +175,8 @@ static void a_hold_yields_to_the_namespace_that_has_reserved_its_node(void **sta
     assert_int_equal(workload_held(l, large), 1);
 }
 
-static void a_reservation_ends_holds_although_nobody_waits(void **state)
+static void a_reservation_ends_holds_although_nobody_waits(void **)
 {
-    (void)state;
     boxes("ai/box", 1, 250);
     boxes("shop/box", 1, 250);
     workload_set(l, "namespace.shop.nodes", "n1");
@@ -193,9 +186,8 @@ static void a_reservation_ends_holds_although_nobody_waits(void **state)
     assert_int_equal(listed("shop/box"), 1);
 }
 
-static void a_confinement_ends_holds_unless_it_is_lifted(void **state)
+static void a_confinement_ends_holds_unless_it_is_lifted(void **)
 {
-    (void)state;
     boxes("ai/box", 1, 250);
     workload_set(l, "namespace.ai.confined", "yes");
     AFTER(30, 1, 1);
@@ -205,9 +197,8 @@ static void a_confinement_ends_holds_unless_it_is_lifted(void **state)
     AFTER(35, 0, 0);
 }
 
-static void holds_of_old_revisions_count(void **state)
+static void holds_of_old_revisions_count(void **)
 {
-    (void)state;
     workload_deploy(l, boxes("ai/one", 1, 500));
     workload_deploy(l, boxes("ai/two", 1, 500));
     jobs("shop/api", 2, 500);
@@ -231,9 +222,8 @@ static void gpus_of_two_models(void)
     l->world->spec.gpu_count = 1;
 }
 
-static void gpus_of_another_model_cost_no_hold(void **state)
+static void gpus_of_another_model_cost_no_hold(void **)
 {
-    (void)state;
     gpus_of_two_models();
     l->world->spec.gpu_model = "T4";
     boxes("ai/small", 2, 10);
@@ -249,9 +239,8 @@ static void gpus_of_another_model_cost_no_hold(void **state)
     assert_int_equal(workload_held(l, model), 1);
 }
 
-static void one_of_two_shells_gives_up_its_gpu(void **state)
+static void one_of_two_shells_gives_up_its_gpu(void **)
 {
-    (void)state;
     gpus_of_two_models();
     l->world->spec.gpu_model = "H100";
     boxes("ai/one", 1, 10);
@@ -267,9 +256,8 @@ static void one_of_two_shells_gives_up_its_gpu(void **state)
     assert_int_equal(listed("ai/one") + listed("ai/two"), 1);
 }
 
-static void one_large_hold_yields_to_a_share_but_not_to_a_turn(void **state)
+static void one_large_hold_yields_to_a_share_but_not_to_a_turn(void **)
 {
-    (void)state;
     boxes("ai/box", 1, 1000);
     jobs("shop/large", 1, 1000);
     AFTER(200, 1, 0);
@@ -277,9 +265,8 @@ static void one_large_hold_yields_to_a_share_but_not_to_a_turn(void **state)
     AFTER(63, 0, 0);
 }
 
-static void holds_within_the_share_and_jobs_above_it_stay(void **state)
+static void holds_within_the_share_and_jobs_above_it_stay(void **)
 {
-    (void)state;
     boxes("ai/box", 3, 100);
     jobs("lab/train", 7, 100);
     run_s(5);
@@ -288,18 +275,16 @@ static void holds_within_the_share_and_jobs_above_it_stay(void **state)
     assert_int_equal(workload_interrupted(l), 0);
 }
 
-static void a_weight_raises_the_share(void **state)
+static void a_weight_raises_the_share(void **)
 {
-    (void)state;
     boxes("ai/box", 4, 250);
     workload_set(l, "namespace.ai.weight", "3");
     jobs("shop/batch", 4, 250);
     AFTER(200, 3, 0);
 }
 
-static void a_notice_is_withdrawn_and_resumes(void **state)
+static void a_notice_is_withdrawn_and_resumes(void **)
 {
-    (void)state;
     boxes("ai/box", 4, 250);
     const struct load *api =
         workload_add(l, (struct load){.name = "shop/api", .cpu = 250, .timeout_ms = 30000});
@@ -313,9 +298,8 @@ static void a_notice_is_withdrawn_and_resumes(void **state)
     assert_int_equal(api->done, 1);
 }
 
-static void a_lowered_quota_ends_only_the_excess(void **state)
+static void a_lowered_quota_ends_only_the_excess(void **)
 {
-    (void)state;
     boxes("ai/box", 4, 100);
     workload_set(l, "namespace.ai.cpu", "100m");
     AFTER(30, 4, 3);
@@ -324,9 +308,8 @@ static void a_lowered_quota_ends_only_the_excess(void **state)
     AFTER(5, 2, 0);
 }
 
-static void a_higher_priority_gives_a_short_notice(void **state)
+static void a_higher_priority_gives_a_short_notice(void **)
 {
-    (void)state;
     boxes("ai/box", 1, 1000);
     workload_add(l, (struct load){.name = "ai/urgent", .cpu = 1000, .priority = 9, .backlog = 1});
     AFTER(9, 1, 1);
@@ -334,9 +317,8 @@ static void a_higher_priority_gives_a_short_notice(void **state)
     AFTER(3, 0, 0);
 }
 
-static void a_build_gets_ten_minutes(void **state)
+static void a_build_gets_ten_minutes(void **)
 {
-    (void)state;
     boxes("ai/box", 2, 500);
     function_state_find(l->world->core, "ai/box")->holds[HOLD_EXEC]->derived->spec.builder = 1;
     jobs("shop/api", 1, 500);
@@ -344,9 +326,8 @@ static void a_build_gets_ten_minutes(void **state)
     AFTER(5, 1, 0);
 }
 
-static void a_drain_and_a_timeout_are_announced(void **state)
+static void a_drain_and_a_timeout_are_announced(void **)
 {
-    (void)state;
     boxes("ai/box", 1, 100);
     user_admin(l->world, 1, "node.drain", "n1", "deadline_ms", "120000");
     run_s(20);
@@ -357,9 +338,8 @@ static void a_drain_and_a_timeout_are_announced(void **state)
     assert_int_equal(listed("notice=it reaches its timeout"), 1);
 }
 
-static void holds_start_while_work_is_held(void **state)
+static void holds_start_while_work_is_held(void **)
 {
-    (void)state;
     workload_set(l, "work.hold", "restored");
     struct load *box = boxes("ai/box", 1, 100);
     box->backlog = 1;

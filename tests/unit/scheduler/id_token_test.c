@@ -61,9 +61,8 @@ static void sign_with(const cjose_jwk_t *key, const char *alg, json_t *changes)
     json_decref(changes);
 }
 
-static struct status userinfo_fetch(void *data, struct bytes *out, struct errmsg *msg)
+static struct status userinfo_fetch(void *, struct bytes *out, struct errmsg *msg)
 {
-    (void)data;
     *out = bytes_of(userinfo, strlen(userinfo));
     return out->size > 0 ? status_ok() : status_fail(msg, STATUS_UNAVAILABLE, "no answer");
 }
@@ -96,9 +95,8 @@ static void expect_of(const char *changes, const char *cause)
     expect(cause);
 }
 
-static void rsa_and_ec_signatures_are_accepted(void **state)
+static void rsa_and_ec_signatures_are_accepted(void **)
 {
-    (void)state;
     static const char *const algs[] = {"RS256", "RS512", "PS256", "ES256"};
     for (size_t i = 0; i < sizeof algs / sizeof algs[0]; i++) {
         sign_with(algs[i][0] == 'E' ? ec : rsa, algs[i], json_object());
@@ -111,9 +109,8 @@ static void rsa_and_ec_signatures_are_accepted(void **state)
     }
 }
 
-static void each_bad_claim_is_named(void **state)
+static void each_bad_claim_is_named(void **)
 {
-    (void)state;
     static const char *const rows[][2] = {
         {"{'iss':'https://id.invalid/'}", "iss"},
         {"{'iss':null}", "iss"},
@@ -156,9 +153,8 @@ static void each_bad_claim_is_named(void **state)
     }
 }
 
-static void other_claims_can_be_chosen(void **state)
+static void other_claims_can_be_chosen(void **)
 {
-    (void)state;
     option("name_claim", "email");
     option("groups_claim", "realm.roles");
     option("strength_claim", "acrs");
@@ -170,9 +166,8 @@ static void other_claims_can_be_chosen(void **state)
     assert_int_equal(token.groups_count, 2);
 }
 
-static void userinfo_adds_the_claims_of_the_same_account(void **state)
+static void userinfo_adds_the_claims_of_the_same_account(void **)
 {
-    (void)state;
     userinfo =
         "{\"sub\":\"s\",\"preferred_username\":\"Ida\",\"groups\":[\"x\",\"y\"],\"acr\":\"phr\"}";
     expect_of("{'sub':'s','preferred_username':null,'groups':null}", NULL);
@@ -188,9 +183,8 @@ static void userinfo_adds_the_claims_of_the_same_account(void **state)
     userinfo = NULL;
 }
 
-static void only_a_verified_address_is_kept(void **state)
+static void only_a_verified_address_is_kept(void **)
 {
-    (void)state;
     expect_of("{'email':'a@b.c'}", NULL);
     assert_string_equal(token.email, "");
     expect_of("{'email':'a+x@b.c','email_verified':true,'preferred_username':null}", NULL);
@@ -198,9 +192,8 @@ static void only_a_verified_address_is_kept(void **state)
     assert_null(strchr(token.user.text, '+'));
 }
 
-static void unsigned_and_symmetric_tokens_are_refused(void **state)
+static void unsigned_and_symmetric_tokens_are_refused(void **)
 {
-    (void)state;
     cjose_jwk_t *secret = cjose_jwk_create_oct_random(256, NULL);
     sign_with(secret, "HS256", json_object());
     expect("alg \"HS256\"");
@@ -217,9 +210,8 @@ static void unsigned_and_symmetric_tokens_are_refused(void **state)
     }
 }
 
-static void only_a_published_and_strong_key_counts(void **state)
+static void only_a_published_and_strong_key_counts(void **)
 {
-    (void)state;
     cjose_jwk_t *other = cjose_jwk_create_EC_random(CJOSE_JWK_EC_P_256, NULL);
     cjose_jwk_t *weak = cjose_jwk_create_RSA_random(1024, NULL, 0, NULL);
     sign_with(other, "ES256", json_object());
@@ -238,9 +230,8 @@ static void only_a_published_and_strong_key_counts(void **state)
     (void)cjose_jwk_release(weak);
 }
 
-static void groups_and_bytes_are_bounded(void **state)
+static void groups_and_bytes_are_bounded(void **)
 {
-    (void)state;
     json_t *groups = json_array();
     while (json_array_size(groups) < ID_TOKEN_GROUPS_MAX) {
         (void)json_array_append_new(groups, json_string("g"));
@@ -254,9 +245,8 @@ static void groups_and_bytes_are_bounded(void **state)
     expect("longer than");
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     option("issuer", "https://id.invalid");
     option("client", "skep");
     option("strong", "phr, phrh");
@@ -264,9 +254,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     sso_options_close(&options);
     buffer_close(&text);
     buffer_close(&keys);

@@ -158,9 +158,8 @@ static int setup_latest(void **state)
 
 /* ---- A full quota ---- */
 
-static void the_fewest_and_oldest_revisions_lose_their_layers(void **state)
+static void the_fewest_and_oldest_revisions_lose_their_layers(void **)
 {
-    (void)state;
     have_three_versions("35Gi");
     assert_string_equal(before_upload(5, 5), "");
     assert_string_equal(before_upload(6, 6), "1");
@@ -170,9 +169,8 @@ static void the_fewest_and_oldest_revisions_lose_their_layers(void **state)
     assert_string_equal(before_download(25), "");
 }
 
-static void nothing_is_dropped_unless_the_whole_deploy_then_fits(void **state)
+static void nothing_is_dropped_unless_the_whole_deploy_then_fits(void **)
 {
-    (void)state;
     have_three_versions("35Gi");
     expect_part(before_upload(6, 26), "26Gi must be stored, but the quota of namespace a is 35Gi, "
                                       "of which 10Gi cannot be dropped");
@@ -184,18 +182,16 @@ static void nothing_is_dropped_unless_the_whole_deploy_then_fits(void **state)
     expect_part(before_upload(6, 25), "scheduler s2 can hold 20Gi");
 }
 
-static void a_layer_belongs_to_its_newest_user(void **state)
+static void a_layer_belongs_to_its_newest_user(void **)
 {
-    (void)state;
     have_three_versions("30Gi");
     deploy("a/g", 4, 1);
     deploy("a/g", 5, 3);
     assert_string_equal(before_upload(20, 20), "21");
 }
 
-static void a_drop_names_the_other_revisions_that_lose_the_layer(void **state)
+static void a_drop_names_the_other_revisions_that_lose_the_layer(void **)
 {
-    (void)state;
     char id[DIGEST_STRING_BYTES], named[64];
     const struct digest first = world_revision(1);
     digest_format(&first, id);
@@ -207,9 +203,8 @@ static void a_drop_names_the_other_revisions_that_lose_the_layer(void **state)
     expect_part(drop(OLGA, "a/g", 1), named);
 }
 
-static void the_layers_of_an_idle_builder_count_once(void **state)
+static void the_layers_of_an_idle_builder_count_once(void **)
 {
-    (void)state;
     static const char builder[] = "a/skep.step-000000000000";
     ALICE_DOES(w, SETTING, setting, .key = "namespace.a.images", .value = "10Gi");
     assert_int_equal(layer_put("a", 1, 10), STATUS_OK);
@@ -218,9 +213,8 @@ static void the_layers_of_an_idle_builder_count_once(void **state)
     assert_string_equal(answer_to((struct query){.name = builder, .bytes = GIB}), "");
 }
 
-static void layers_of_the_deploy_and_of_other_functions_stay(void **state)
+static void layers_of_the_deploy_and_of_other_functions_stay(void **)
 {
-    (void)state;
     const struct digest first = digest_n(1);
     have_three_versions("30Gi");
     assert_string_equal(answer_to((struct query){.bytes = GIB,
@@ -252,18 +246,16 @@ static void instance_report(unsigned revision, bool busy)
     world_run(w, 100);
 }
 
-static void an_old_revision_that_runs_a_call_keeps_its_layers(void **state)
+static void an_old_revision_that_runs_a_call_keeps_its_layers(void **)
 {
-    (void)state;
     have_three_versions("30Gi");
     instance_report(1, true);
     assert_string_equal(before_upload(1, 1), "2");
     expect_part(drop(OLGA, "a/g", 1), "CONFLICT");
 }
 
-static void a_revision_that_still_serves_keeps_its_layers(void **state)
+static void a_revision_that_still_serves_keeps_its_layers(void **)
 {
-    (void)state;
     have_three_versions("40Gi");
     instance_report(3, false);
     assert_int_equal(layer_put("a", 4, 10), STATUS_OK);
@@ -274,9 +266,8 @@ static void a_revision_that_still_serves_keeps_its_layers(void **state)
     expect_part(drop(OLGA, "a/g", 4), "CONFLICT");
 }
 
-static void only_a_deployer_drops_and_a_rollback_then_says_why_it_fails(void **state)
+static void only_a_deployer_drops_and_a_rollback_then_says_why_it_fails(void **)
 {
-    (void)state;
     have_three_versions("30Gi");
     assert_false(space_ask(NOBODY, (struct query){.bytes = GIB}));
     expect_part(drop(NOBODY, "a/g", 2), "DENIED");
@@ -286,9 +277,8 @@ static void only_a_deployer_drops_and_a_rollback_then_says_why_it_fails(void **s
     expect_part(w->text, "dropped because the namespace's quota was full");
 }
 
-static void the_list_tells_old_from_current_uses(void **state)
+static void the_list_tells_old_from_current_uses(void **)
 {
-    (void)state;
     have_three_versions("40Gi");
     assert_int_equal(layer_put("a", 4, 10), STATUS_OK);
     const char *const uses[] = {" use=old ", " use=old ", " use=current ", " use= "};
@@ -298,9 +288,8 @@ static void the_list_tells_old_from_current_uses(void **state)
     }
 }
 
-static void a_malformed_question_is_invalid(void **state)
+static void a_malformed_question_is_invalid(void **)
 {
-    (void)state;
     const struct query bad[] = {{.bytes = UINT64_MAX},
                                 {.bytes = 1, .next_bytes = 2},
                                 {.bytes = 1, .kept = bytes_of("short", 5)}};
@@ -319,9 +308,8 @@ static uint64_t quota_gib(const char *space)
     return image_space_use(w->core, space).bound / GIB;
 }
 
-static void the_default_quota_follows_the_smallest_scheduler(void **state)
+static void the_default_quota_follows_the_smallest_scheduler(void **)
 {
-    (void)state;
     assert_int_equal(quota_gib("a"), 64);
     schedulers_hold(900, 30, 900);
     assert_int_equal(quota_gib("a"), 64);
@@ -338,9 +326,8 @@ static void the_default_quota_follows_the_smallest_scheduler(void **state)
     assert_int_equal(quota_gib("b"), 1);
 }
 
-static void the_leader_and_a_quorum_must_be_large_enough(void **state)
+static void the_leader_and_a_quorum_must_be_large_enough(void **)
 {
-    (void)state;
     schedulers_hold(40, 8, 40);
     assert_string_equal(before_download(30), "");
     expect_part(before_download(31), "scheduler s1 can hold 40Gi, three quarters of that");
@@ -353,9 +340,8 @@ static void the_leader_and_a_quorum_must_be_large_enough(void **state)
                 "neither the quota of namespace a (1Gi) nor the disks suffice");
 }
 
-static void some_node_must_be_large_enough(void **state)
+static void some_node_must_be_large_enough(void **)
 {
-    (void)state;
     w->core->nodes->disk.image_capacity_bytes = 20 * GIB;
     assert_string_equal(before_download(15), "");
     expect_part(before_download(21), "the largest node can hold 20Gi in all");
@@ -366,18 +352,16 @@ static void some_node_must_be_large_enough(void **state)
 
 /* ---- Layers over 32 GiB ---- */
 
-static void a_log_of_version_20_holds_no_layer_over_32_gib(void **state)
+static void a_log_of_version_20_holds_no_layer_over_32_gib(void **)
 {
-    (void)state;
     schedulers_hold(900, 900, 900);
     world_replay_as(w, VERSION_20);
     assert_int_equal(layer_put("a", 1, 33), STATUS_LIMIT);
     assert_int_equal(layer_put("a", 1, 32), STATUS_OK);
 }
 
-static void a_layer_may_exceed_32_gib(void **state)
+static void a_layer_may_exceed_32_gib(void **)
 {
-    (void)state;
     schedulers_hold(900, 900, 900);
     assert_int_equal(layer_put("a", 1, 32), STATUS_OK);
     assert_int_equal(layer_put("a", 2, 33), STATUS_OK);

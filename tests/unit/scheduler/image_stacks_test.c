@@ -216,9 +216,8 @@ static int setup_version_19(void **state)
     return 0;
 }
 
-static void the_limit_of_variables_rises_with_version_20(void **state)
+static void the_limit_of_variables_rises_with_version_20(void **)
 {
-    (void)state;
     assert_int_equal(put_with_variables(64), STATUS_OK);
     assert_int_equal(put_with_variables(65), STATUS_LIMIT);
     world_raise(w, VERSION_20);
@@ -226,9 +225,8 @@ static void the_limit_of_variables_rises_with_version_20(void **state)
     assert_int_equal(put_with_variables(193), STATUS_LIMIT);
 }
 
-static void a_step_lies_on_a_whole_stack_of_its_namespace(void **state)
+static void a_step_lies_on_a_whole_stack_of_its_namespace(void **)
 {
-    (void)state;
     for (unsigned n = 2; n <= IMAGE_STACK_MAX; n++) {
         step(n, n - 1);
     }
@@ -244,9 +242,8 @@ static void a_step_lies_on_a_whole_stack_of_its_namespace(void **state)
     assert_int_equal(put_on(gap, 500, 0), STATUS_INVALID);
 }
 
-static void a_revision_keeps_its_stack_and_unused_steps_go_with_their_base(void **state)
+static void a_revision_keeps_its_stack_and_unused_steps_go_with_their_base(void **)
 {
-    (void)state;
     step(2, BASE);
     step(3, 2);
     step(4, 2);
@@ -265,9 +262,8 @@ static void a_revision_keeps_its_stack_and_unused_steps_go_with_their_base(void 
     assert_string_equal(stored(), "");
 }
 
-static void the_quota_evicts_the_least_recently_used_leaf(void **state)
+static void the_quota_evicts_the_least_recently_used_leaf(void **)
 {
-    (void)state;
     quota("4Ki");
     step(2, BASE);
     step(3, BASE);
@@ -292,9 +288,8 @@ static void the_quota_evicts_the_least_recently_used_leaf(void **state)
     assert_string_equal(stored(), "12367");
 }
 
-static void a_deployers_lookup_by_digest_counts_as_a_use(void **state)
+static void a_deployers_lookup_by_digest_counts_as_a_use(void **)
 {
-    (void)state;
     const struct image_spec part = {.name = "packages.python", .space = "a"};
     assert_int_equal(put_on(part, 2, 0), STATUS_OK);
     assert_int_equal(put_on(part, 3, 0), STATUS_OK);
@@ -306,9 +301,8 @@ static void a_deployers_lookup_by_digest_counts_as_a_use(void **state)
     assert_string_equal(stored(), "12");
 }
 
-static void the_layers_of_a_deleted_function_were_used_until_then(void **state)
+static void the_layers_of_a_deleted_function_were_used_until_then(void **)
 {
-    (void)state;
     quota("2Ki");
     step(2, BASE);
     assert_int_equal(deploy_on(2), STATUS_OK);
@@ -322,9 +316,8 @@ static void the_layers_of_a_deleted_function_were_used_until_then(void **state)
     assert_string_equal(stored(), "145");
 }
 
-static void unused_layers_stay_while_there_is_space(void **state)
+static void unused_layers_stay_while_there_is_space(void **)
 {
-    (void)state;
     assert_int_equal(put_on((struct image_spec){.name = "packages.python", .space = "a"}, 2, 0),
                      STATUS_OK);
     step(3, BASE);
@@ -339,9 +332,8 @@ static void unused_layers_stay_while_there_is_space(void **state)
     assert_string_equal(stored(), "123");
 }
 
-static void one_namespaces_cache_yields_its_count_to_another(void **state)
+static void one_namespaces_cache_yields_its_count_to_another(void **)
 {
-    (void)state;
     unsigned n = 2;
     while (n < 2 + OWNED_IMAGES_MAX) {
         step(n++, BASE);
@@ -356,9 +348,8 @@ static void one_namespaces_cache_yields_its_count_to_another(void **state)
     assert_string_equal(stored(), "156789");
 }
 
-static void a_full_store_evicts_steps_but_no_saved_sandbox(void **state)
+static void a_full_store_evicts_steps_but_no_saved_sandbox(void **)
 {
-    (void)state;
     save("ivy", "x", 2, BASE);
     assert_int_equal(step_in("b", 3, BASE), STATUS_OK);
     step(4, BASE);
@@ -381,9 +372,8 @@ static void a_full_store_evicts_steps_but_no_saved_sandbox(void **state)
     assert_int_equal(image_delete("base"), STATUS_CONFLICT);
 }
 
-static void a_running_step_keeps_its_mounts_and_the_recent_stages(void **state)
+static void a_running_step_keeps_its_mounts_and_the_recent_stages(void **)
 {
-    (void)state;
     const char *builder = "a/skep.step-0123456789ab";
     step(2, BASE);
     step(3, BASE);
@@ -404,9 +394,8 @@ static void a_running_step_keeps_its_mounts_and_the_recent_stages(void **state)
     assert_string_equal(stored(), "1");
 }
 
-static void a_step_is_reused_in_its_namespace_by_who_may_use_its_secrets(void **state)
+static void a_step_is_reused_in_its_namespace_by_who_may_use_its_secrets(void **)
 {
-    (void)state;
     step(2, BASE);
     assert_int_equal(
         put_on((struct image_spec){.name = LAYER_STEP_NAME, .space = "a", .with_secrets = true}, 3,
@@ -428,9 +417,8 @@ static void a_step_is_reused_in_its_namespace_by_who_may_use_its_secrets(void **
     assert_true(pass(w, OLGA, &deploy));
 }
 
-static void a_build_learns_a_steps_configuration_but_not_its_chunks(void **state)
+static void a_build_learns_a_steps_configuration_but_not_its_chunks(void **)
 {
-    (void)state;
     const struct image_spec spec = {
         .name = LAYER_STEP_NAME, .space = "a", .env = &(struct text){"A=b c"}, .env_count = 1};
     assert_int_equal(put_on(spec, 2, 0), STATUS_OK);
@@ -440,9 +428,8 @@ static void a_build_learns_a_steps_configuration_but_not_its_chunks(void **state
                       "2a070a05413d622063"); /* fields 3 and 5, without the lists between them */
 }
 
-static void a_lost_chunk_affects_all_images_above_it(void **state)
+static void a_lost_chunk_affects_all_images_above_it(void **)
 {
-    (void)state;
     struct digest two = digest_n(2);
     const struct digests lost = {.items = &two, .count = 1};
     step(2, BASE);
@@ -456,9 +443,8 @@ static void a_lost_chunk_affects_all_images_above_it(void **state)
     w->core->member_health.lost_revisions = NULL;
 }
 
-static void a_step_on_an_uploaded_image_does_not_count_as_built(void **state)
+static void a_step_on_an_uploaded_image_does_not_count_as_built(void **)
 {
-    (void)state;
     assert_int_equal(put_on((struct image_spec){.name = "own", .space = "a"}, 2, 0), STATUS_OK);
     step(3, 2);
     step(4, BASE);
@@ -471,9 +457,8 @@ static void a_step_on_an_uploaded_image_does_not_count_as_built(void **state)
     assert_ptr_equal(image_not_built(core_catalog(w->core), &spec), image_n(2));
 }
 
-static void a_stack_waits_for_a_node_with_writable_roots(void **state)
+static void a_stack_waits_for_a_node_with_writable_roots(void **)
 {
-    (void)state;
     agent_up(w, 1);
     step(2, BASE);
     w->spec.scale_min = 1;
@@ -484,9 +469,8 @@ static void a_stack_waits_for_a_node_with_writable_roots(void **state)
     expect_records(w, "writable root");
 }
 
-static void a_node_keeps_the_layers_and_saves_that_the_cluster_has(void **state)
+static void a_node_keeps_the_layers_and_saves_that_the_cluster_has(void **)
 {
-    (void)state;
     enum { STORED_IMAGE = 1 }; /* proto/stored_kind.h conflicts with namespace_limits.h. */
     struct stored_item items[6];
     for (unsigned k = 0; k < COUNT(items); k++) {
@@ -507,9 +491,8 @@ static void a_node_keeps_the_layers_and_saves_that_the_cluster_has(void **state)
     assert_non_null(strstr(w->text, "a1 2=a/g;6=;"));
 }
 
-static void only_the_top_of_a_used_stack_is_scanned(void **state)
+static void only_the_top_of_a_used_stack_is_scanned(void **)
 {
-    (void)state;
     struct scan_targets targets = {};
     size_t steps = 0;
     inventory = "skep-inventory 1\npypi pillow 9.4.0 - -\n";
@@ -529,9 +512,8 @@ static void only_the_top_of_a_used_stack_is_scanned(void **state)
     scan_targets_close(&targets);
 }
 
-static void unused_steps_yield_the_space_of_their_inventories(void **state)
+static void unused_steps_yield_the_space_of_their_inventories(void **)
 {
-    (void)state;
     static char text[PACKAGE_INVENTORY_BYTES_MAX];
     size_t size = (size_t)snprintf(text, sizeof text, "skep-inventory 1\n");
     while (size < sizeof text - 200) {
@@ -551,9 +533,8 @@ static void unused_steps_yield_the_space_of_their_inventories(void **state)
     assert_null(image_n(2));
 }
 
-static void only_its_owner_reaches_the_files_of_a_saved_sandbox(void **state)
+static void only_its_owner_reaches_the_files_of_a_saved_sandbox(void **)
 {
-    (void)state;
     const struct catalog_image *found;
     save("ivy", "x", 2, BASE);
     save("ian", "x", 3, BASE);
@@ -575,9 +556,8 @@ static void only_its_owner_reaches_the_files_of_a_saved_sandbox(void **state)
     assert_int_equal(put_on(saved_spec("ivy", "a/y"), 4, BASE), STATUS_INVALID);
 }
 
-static void owners_and_deployers_list_and_delete_saved_sandboxes(void **state)
+static void owners_and_deployers_list_and_delete_saved_sandboxes(void **)
 {
-    (void)state;
     save("ivy", "x", 2, BASE);
     save("ian", "x", 3, BASE);
     assert_true(ask(w, IVY, "saved", ""));
@@ -598,9 +578,8 @@ static void owners_and_deployers_list_and_delete_saved_sandboxes(void **state)
     assert_string_equal(stored(), "1");
 }
 
-static void a_replaced_save_stays_only_while_something_needs_it(void **state)
+static void a_replaced_save_stays_only_while_something_needs_it(void **)
 {
-    (void)state;
     world_deploy(w, "a/f", 1);
     save("ivy", "x", 2, BASE);
     save("ivy", "x", 3, 2);
@@ -623,9 +602,8 @@ static void expiry_look(uint64_t after_ms)
     save_expiry_tick(w->core, w->now);
 }
 
-static void a_save_keeps_its_package_layers_until_it_expires(void **state)
+static void a_save_keeps_its_package_layers_until_it_expires(void **)
 {
-    (void)state;
     enum { FOR_MS = 3 * LAYER_GRACE_MS };
     const struct image_spec conda = {
         .name = LAYER_NAME_PREFIX "conda", .space = "a", .built = true};
@@ -663,9 +641,8 @@ static void a_save_keeps_its_package_layers_until_it_expires(void **state)
     assert_string_equal(stored(), "1");
 }
 
-static void an_expiry_spares_the_save_that_has_taken_the_name(void **state)
+static void an_expiry_spares_the_save_that_has_taken_the_name(void **)
 {
-    (void)state;
     save("ivy", "x", 2, BASE);
     const struct command late = {
         .type = COMMAND_IMAGE_DELETE,
@@ -674,9 +651,8 @@ static void an_expiry_spares_the_save_that_has_taken_the_name(void **state)
     assert_int_equal(starts_from(IVY, "a/f", "x"), 2);
 }
 
-static void saves_leave_space_for_other_owners_and_for_deploys(void **state)
+static void saves_leave_space_for_other_owners_and_for_deploys(void **)
 {
-    (void)state;
     quota("16Ki");
     unsigned n = 10;
     char name[16] = "s10";
@@ -695,9 +671,8 @@ static void saves_leave_space_for_other_owners_and_for_deploys(void **state)
     save("ian", "y", 5, BASE);
 }
 
-static void a_later_user_or_namespace_of_that_name_inherits_nothing(void **state)
+static void a_later_user_or_namespace_of_that_name_inherits_nothing(void **)
 {
-    (void)state;
     save("ivy", "x", 2, BASE);
     step(3, BASE);
     ALICE_DOES(w, USER_PUT, user_put, .name = "ivy", .change = USER_REMOVE);
@@ -737,9 +712,8 @@ static void a_restore_brings_back_stacks_and_keeps_the_clusters_own_names(void *
     (void)world_teardown(&old);
 }
 
-static void the_layers_of_another_function_need_their_digest(void **state)
+static void the_layers_of_another_function_need_their_digest(void **)
 {
-    (void)state;
     const struct image_table *t = &core_catalog(w->core)->images;
     const struct catalog_image *found;
     step(2, BASE);
@@ -753,9 +727,8 @@ static void the_layers_of_another_function_need_their_digest(void **state)
     }
 }
 
-static void a_collection_between_two_steps_keeps_the_finished_ones(void **state)
+static void a_collection_between_two_steps_keeps_the_finished_ones(void **)
 {
-    (void)state;
     step(2, BASE);
     step(3, BASE);
     grace_passes();
@@ -768,9 +741,8 @@ static void a_collection_between_two_steps_keeps_the_finished_ones(void **state)
     assert_string_equal(stored(), "5");
 }
 
-static void saves_leave_space_in_a_store_that_is_smaller_than_the_quota(void **state)
+static void saves_leave_space_in_a_store_that_is_smaller_than_the_quota(void **)
 {
-    (void)state;
     save("ivy", "x", 2, 0);
     struct image_spec next = image_n(2)->spec;
     uploads_store(w->core, KIB, 4 * KIB);

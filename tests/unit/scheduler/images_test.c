@@ -214,9 +214,8 @@ static void a_snapshot_keeps_images_and_their_order(void **state)
     arena_close(&a);
 }
 
-static void names_of_images_are_read(void **state)
+static void names_of_images_are_read(void **)
 {
-    (void)state;
     struct image_ref r;
     char text[IMAGE_REF_BYTES];
     const struct digest d = {{0xab, 1}};

@@ -15,10 +15,8 @@
 
 enum { HOUR_MS = 3600000, AGENT = 101 };
 
-static void on_done(void *data, struct status s, const char *message, uint64_t index)
+static void on_done(void *, struct status s, const char *message, uint64_t)
 {
-    (void)data;
-    (void)index;
     if (!status_is_ok(s)) {
         fail_msg("%s", message);
     }

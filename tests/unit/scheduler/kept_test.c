@@ -77,9 +77,8 @@ static uint64_t next_end(const struct fixture *f)
     return jobs_next_end(&f->catalog.jobs);
 }
 
-static void a_result_goes_within_seven_days_of_the_spawn(void **state)
+static void a_result_goes_within_seven_days_of_the_spawn(void **)
 {
-    (void)state;
     struct fixture f = {.index = 0};
     version_put(&f, VERSION_LATEST);
     spawn(&f, 6 * DAY_MS, 7 * DAY_MS);
@@ -88,9 +87,8 @@ static void a_result_goes_within_seven_days_of_the_spawn(void **state)
     catalog_close(&f.catalog);
 }
 
-static void a_short_ttl_counts_from_the_end(void **state)
+static void a_short_ttl_counts_from_the_end(void **)
 {
-    (void)state;
     struct fixture f = {.index = 0};
     version_put(&f, VERSION_LATEST);
     spawn(&f, 6 * DAY_MS, DAY_MS);
@@ -99,9 +97,8 @@ static void a_short_ttl_counts_from_the_end(void **state)
     catalog_close(&f.catalog);
 }
 
-static void a_redrive_extends_nothing(void **state)
+static void a_redrive_extends_nothing(void **)
 {
-    (void)state;
     struct fixture f = {.index = 0};
     version_put(&f, VERSION_LATEST);
     spawn(&f, 6 * DAY_MS, 7 * DAY_MS);
@@ -114,9 +111,8 @@ static void a_redrive_extends_nothing(void **state)
 }
 
 /* After an outage, or while a leader's clock is days ahead. */
-static void what_ends_too_late_can_be_read_for_an_hour(void **state)
+static void what_ends_too_late_can_be_read_for_an_hour(void **)
 {
-    (void)state;
     struct fixture f = {.index = 0};
     const struct command expire = {.type = COMMAND_EXPIRE, .command_expire = {.max = 10}};
     version_put(&f, VERSION_LATEST);
@@ -128,9 +124,8 @@ static void what_ends_too_late_can_be_read_for_an_hour(void **state)
     catalog_close(&f.catalog);
 }
 
-static void version_1_keeps_its_rule(void **state)
+static void version_1_keeps_its_rule(void **)
 {
-    (void)state;
     struct fixture f = {.index = 0};
     spawn(&f, 6 * DAY_MS, 7 * DAY_MS);
     end(&f, 5 * DAY_MS, 1, STATUS_OK);

@@ -25,9 +25,8 @@ static struct status put(struct catalog *c, uint32_t key, const char *wrapped, c
     return catalog_apply(c, ++applied, &cmd, msg);
 }
 
-static void keys_come_one_after_the_other(void **state)
+static void keys_come_one_after_the_other(void **)
 {
-    (void)state;
     struct catalog c = {};
     struct errmsg msg = {.text = ""};
     applied = 0;
@@ -46,9 +45,8 @@ static void keys_come_one_after_the_other(void **state)
 }
 
 /* Two leaders made the same next key: the second is refused, it does not replace the first. */
-static void a_key_is_never_replaced_by_another(void **state)
+static void a_key_is_never_replaced_by_another(void **)
 {
-    (void)state;
     struct catalog c = {};
     struct errmsg msg = {.text = ""};
     applied = 0;
@@ -61,9 +59,8 @@ static void a_key_is_never_replaced_by_another(void **state)
     catalog_close(&c);
 }
 
-static void a_known_key_is_wrapped_anew(void **state)
+static void a_known_key_is_wrapped_anew(void **)
 {
-    (void)state;
     struct catalog c = {};
     struct errmsg msg = {.text = ""};
     applied = 0;
@@ -78,9 +75,8 @@ static void a_known_key_is_wrapped_anew(void **state)
     catalog_close(&c);
 }
 
-static void what_is_no_wrapped_key_is_refused(void **state)
+static void what_is_no_wrapped_key_is_refused(void **)
 {
-    (void)state;
     struct catalog c = {};
     struct errmsg msg = {.text = ""};
     char large[KEY_WRAPPED_BYTES_MAX + 2], by[KEY_WRAPPED_BY_BYTES_MAX + 2];
@@ -98,9 +94,8 @@ static void what_is_no_wrapped_key_is_refused(void **state)
     catalog_close(&c);
 }
 
-static void there_is_a_most_of_keys(void **state)
+static void there_is_a_most_of_keys(void **)
 {
-    (void)state;
     struct catalog c = {};
     struct errmsg msg = {.text = ""};
     applied = 0;
@@ -135,9 +130,8 @@ static void fill(struct catalog *c, uint32_t version)
     }
 }
 
-static void the_oldest_key_but_the_first_makes_room(void **state)
+static void the_oldest_key_but_the_first_makes_room(void **)
 {
-    (void)state;
     struct catalog c = {}, copy = {};
     struct errmsg msg = {.text = ""};
     struct arena a = {};
@@ -167,9 +161,8 @@ static void the_oldest_key_but_the_first_makes_room(void **state)
     catalog_close(&c);
 }
 
-static void version_1_keeps_all_keys(void **state)
+static void version_1_keeps_all_keys(void **)
 {
-    (void)state;
     struct catalog c = {};
     struct errmsg msg = {.text = ""};
     fill(&c, 1);
@@ -178,9 +171,8 @@ static void version_1_keeps_all_keys(void **state)
     catalog_close(&c);
 }
 
-static void keys_travel_in_snapshots(void **state)
+static void keys_travel_in_snapshots(void **)
 {
-    (void)state;
     struct catalog c = {}, d = {};
     struct errmsg msg = {.text = ""};
     struct arena a = {};
@@ -203,9 +195,8 @@ static void keys_travel_in_snapshots(void **state)
     catalog_close(&d);
 }
 
-static void each_field_of_a_key_is_in_the_digest(void **state)
+static void each_field_of_a_key_is_in_the_digest(void **)
 {
-    (void)state;
     struct catalog c = {};
     struct errmsg msg = {.text = ""};
     applied = 0;

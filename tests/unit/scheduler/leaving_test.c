@@ -1,9 +1,8 @@
 /* How a busy instance leaves: for a deploy, an eviction or a drain. */
 #include "tests/unit/scheduler/server_kit.h"
 
-static void after_a_deploy_a_session_stays_whole_until_the_timeout(void **state)
+static void after_a_deploy_a_session_stays_whole_until_the_timeout(void **)
 {
-    (void)state;
     w->spec.web_affinity = true;
     serve(2, 1, 1);
     const struct id128 socket = stream_begin(send_get(), UPGRADED)->id;
@@ -40,17 +39,15 @@ static void stream_ends_after_the_grace(struct id128 socket)
     assert_true(said("stop i1"));
 }
 
-static void a_replacement_that_needs_the_place_ends_streams(void **state)
+static void a_replacement_that_needs_the_place_ends_streams(void **)
 {
-    (void)state;
     const struct id128 socket = node_fill();
     world_deploy(w, "f", 3);
     stream_ends_after_the_grace(socket);
 }
 
-static void a_handler_that_ignores_the_end_of_its_stream_does_not_hold_up_a_deploy(void **state)
+static void a_handler_that_ignores_the_end_of_its_stream_does_not_hold_up_a_deploy(void **)
 {
-    (void)state;
     (void)node_fill();
     world_deploy(w, "f", 3);
     world_run(w, GRACE_MS + 1000);
@@ -60,18 +57,16 @@ static void a_handler_that_ignores_the_end_of_its_stream_does_not_hold_up_a_depl
     assert_true(said("stop i1 evicted for the new revision"));
 }
 
-static void a_higher_priority_ends_streams(void **state)
+static void a_higher_priority_ends_streams(void **)
 {
-    (void)state;
     const struct id128 socket = node_fill();
     w->spec.priority = 9;
     world_deploy(w, "g", 3);
     stream_ends_after_the_grace(socket);
 }
 
-static void an_equal_priority_waits_for_the_timeout_of_a_last_instance_with_a_stream(void **state)
+static void an_equal_priority_waits_for_the_timeout_of_a_last_instance_with_a_stream(void **)
 {
-    (void)state;
     const struct id128 socket = node_fill();
     user_admin(w, 9, "function.scale", "f", "min", "0");
     w->spec.scale_min = 0;
@@ -81,9 +76,8 @@ static void an_equal_priority_waits_for_the_timeout_of_a_last_instance_with_a_st
     stream_ends_after_the_grace(socket);
 }
 
-static void a_replaced_instance_ends_its_streams_for_a_function_that_has_none(void **state)
+static void a_replaced_instance_ends_its_streams_for_a_function_that_has_none(void **)
 {
-    (void)state;
     w->spec.memory_bytes = WORLD_MEMORY / 2;
     serve(2, 1, 1);
     const struct id128 socket = stream_begin(send_get(), UPGRADED)->id;
@@ -94,9 +88,8 @@ static void a_replaced_instance_ends_its_streams_for_a_function_that_has_none(vo
     stream_ends_after_the_grace(socket);
 }
 
-static void a_closed_instance_ends_its_streams_for_a_claim_that_has_waited_long(void **state)
+static void a_closed_instance_ends_its_streams_for_a_claim_that_has_waited_long(void **)
 {
-    (void)state;
     const struct id128 socket = node_fill();
     user_admin(w, 9, "function.scale", "f", "min", "0");
     w->spec.scale_min = 0;
@@ -108,9 +101,8 @@ static void a_closed_instance_ends_its_streams_for_a_claim_that_has_waited_long(
     assert_null(attempt_find(w->core, socket));
 }
 
-static void a_streaming_victim_serves_while_the_claim_waits_for_a_long_job(void **state)
+static void a_streaming_victim_serves_while_the_claim_waits_for_a_long_job(void **)
 {
-    (void)state;
     w->spec.memory_bytes = WORLD_MEMORY / 2;
     serve(2, 1, 1);
     struct attempt *slow = send_get(); /* Short work would pass anyway. */
@@ -134,9 +126,8 @@ static void a_streaming_victim_serves_while_the_claim_waits_for_a_long_job(void 
     assert_non_null(attempt_find(w->core, socket));
 }
 
-static void an_instance_that_was_closed_for_the_quota_serves_instead_of_a_new_one(void **state)
+static void an_instance_that_was_closed_for_the_quota_serves_instead_of_a_new_one(void **)
 {
-    (void)state;
     w->spec.memory_bytes = WORLD_MEMORY;
     serve(2, 1, 1);
     (void)send_get();
@@ -179,15 +170,13 @@ static void replace_beside_a_reservation(uint64_t job_bytes)
     assert_non_null(function_state_find(w->core, "g")->claim.reserved);
 }
 
-static void a_replacement_in_place_passes_the_reservation_of_another_function(void **state)
+static void a_replacement_in_place_passes_the_reservation_of_another_function(void **)
 {
-    (void)state;
     replace_beside_a_reservation(3 * WORLD_MEMORY / 4);
 }
 
-static void a_replacement_in_place_leaves_the_free_capacity_to_the_reservation(void **state)
+static void a_replacement_in_place_leaves_the_free_capacity_to_the_reservation(void **)
 {
-    (void)state;
     replace_beside_a_reservation(WORLD_MEMORY / 2);
 }
 
@@ -226,21 +215,18 @@ static void replacement_is_displaced(bool while_starting)
     assert_true(said("evicted for the new revision"));
 }
 
-static void a_deploy_goes_on_if_a_higher_priority_takes_the_capacity_that_it_freed(void **state)
+static void a_deploy_goes_on_if_a_higher_priority_takes_the_capacity_that_it_freed(void **)
 {
-    (void)state;
     replacement_is_displaced(false);
 }
 
-static void a_deploy_goes_on_if_a_higher_priority_evicts_its_first_start(void **state)
+static void a_deploy_goes_on_if_a_higher_priority_evicts_its_first_start(void **)
 {
-    (void)state;
     replacement_is_displaced(true);
 }
 
-static void a_start_beside_the_freed_capacity_does_not_displace_a_deploy(void **state)
+static void a_start_beside_the_freed_capacity_does_not_displace_a_deploy(void **)
 {
-    (void)state;
     w->spec.memory_bytes = WORLD_MEMORY / 10;
     w->spec.priority = 9;
     world_deploy(w, "g", 4);
@@ -257,9 +243,8 @@ static void a_start_beside_the_freed_capacity_does_not_displace_a_deploy(void **
     assert_true(function()->replacing);
 }
 
-static void a_replacement_keeps_its_paused_victim_when_another_looks_a_little_sooner(void **state)
+static void a_replacement_keeps_its_paused_victim_when_another_looks_a_little_sooner(void **)
 {
-    (void)state;
     serve(2, 1, 2);
     struct instance *first = function()->instances;
     const struct victim paused = {.instance = first, .paused = true, .ready_us = 8000000};
@@ -269,9 +254,8 @@ static void a_replacement_keeps_its_paused_victim_when_another_looks_a_little_so
     assert_true(victim_compare(&paused, &other) > 0);
 }
 
-static void a_claim_does_not_wait_for_an_instance_that_never_stops(void **state)
+static void a_claim_does_not_wait_for_an_instance_that_never_stops(void **)
 {
-    (void)state;
     w->spec.memory_bytes = WORLD_MEMORY;
     agent_up(w, 2);
     serve(2, 1, 1);
@@ -286,9 +270,8 @@ static void a_claim_does_not_wait_for_an_instance_that_never_stops(void **state)
     assert_true(said("stop i1") && said("stop i2"));
 }
 
-static void fair_sharing_does_not_pause_the_only_ready_instance_while_others_start(void **state)
+static void fair_sharing_does_not_pause_the_only_ready_instance_while_others_start(void **)
 {
-    (void)state;
     w->spec.memory_bytes = 3 * WORLD_MEMORY / 4;
     w->spec.startup_timeout_ms = TIMEOUT_MS;
     serve(2, 1, 1);
@@ -313,9 +296,8 @@ static void fair_sharing_does_not_pause_the_only_ready_instance_while_others_sta
     assert_non_null(function_state_find(w->core, "shop/g")->claim.target);
 }
 
-static void a_start_does_not_make_the_only_ready_instance_of_a_minimum_spare(void **state)
+static void a_start_does_not_make_the_only_ready_instance_of_a_minimum_spare(void **)
 {
-    (void)state;
     w->spec.memory_bytes = WORLD_MEMORY / 4;
     w->spec.startup_timeout_ms = w->spec.idle_ms = TIMEOUT_MS;
     serve(2, 1, 1);
@@ -335,9 +317,8 @@ static void a_start_does_not_make_the_only_ready_instance_of_a_minimum_spare(voi
     assert_false(said("stop i1"));
 }
 
-static void a_load_that_has_passed_starts_no_instance(void **state)
+static void a_load_that_has_passed_starts_no_instance(void **)
 {
-    (void)state;
     w->spec.memory_bytes = WORLD_MEMORY / 4;
     serve(2, 1, 1);
     const struct attempt *open[7];
@@ -359,9 +340,8 @@ static void a_load_that_has_passed_starts_no_instance(void **state)
     assert_int_equal(function()->instances_count, 1);
 }
 
-static void a_deploy_does_not_block_calls_behind_one_long_job(void **state)
+static void a_deploy_does_not_block_calls_behind_one_long_job(void **)
 {
-    (void)state;
     w->spec.memory_bytes = WORLD_MEMORY;
     w->spec.timeout_ms = 3600000;
     serve(2, 1, 1);
@@ -371,9 +351,8 @@ static void a_deploy_does_not_block_calls_behind_one_long_job(void **state)
     run_with_traffic(20000);
 }
 
-static void a_drain_ends_a_websocket_after_the_timeout(void **state)
+static void a_drain_ends_a_websocket_after_the_timeout(void **)
 {
-    (void)state;
     serve(2, 1, 1);
     const struct id128 socket = stream_begin(send_get(), UPGRADED)->id;
     world_run(w, 2 * TIMEOUT_MS);
@@ -384,9 +363,8 @@ static void a_drain_ends_a_websocket_after_the_timeout(void **state)
     assert_null(attempt_find(w->core, socket));
 }
 
-static void a_new_leader_counts_and_ends_the_connections_that_it_finds(void **state)
+static void a_new_leader_counts_and_ends_the_connections_that_it_finds(void **)
 {
-    (void)state;
     w->spec.concurrency = w->spec.web_connections = 2;
     serve(2, 1, 1);
     struct instance_report report = report_n(w, 1, INSTANCE_READY);
@@ -410,10 +388,9 @@ static void a_new_leader_counts_and_ends_the_connections_that_it_finds(void **st
     assert_true(said("i1 the stream was ended"));
 }
 
-static void why_promises_no_grace_period_behind_the_call_of_a_former_leader(void **state)
+static void why_promises_no_grace_period_behind_the_call_of_a_former_leader(void **)
 {
     const struct attempt_report former = {.invocation = {7, 1}, .attempt = 1};
-    (void)state;
     serve(2, 1, 1);
     instance_foreign_add(stream_begin(send_get(), EVENTS)->instance, &former);
     world_run(w, TIMEOUT_MS / 2);

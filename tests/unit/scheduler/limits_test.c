@@ -23,9 +23,8 @@
 #include "scheduler/state/values/function_spec.h"
 #include "scheduler/state/vulns.h"
 
-static void limits_of_version_1_stay(void **state)
+static void limits_of_version_1_stay(void **)
 {
-    (void)state;
     assert_int_equal(CATALOG_FUNCTIONS_MAX, 10000);
     assert_int_equal(CATALOG_REVISIONS_MAX, 10);
     assert_int_equal(CATALOG_NODES_MAX, 5000);
@@ -55,9 +54,8 @@ static void limits_of_version_1_stay(void **state)
     assert_int_equal(RESTORE_PIECE_BYTES_MAX, 512 << 10);
 }
 
-static void limits_of_version_3_stay(void **state)
+static void limits_of_version_3_stay(void **)
 {
-    (void)state;
     assert_int_equal(CATALOG_SPEC_BYTES_MAX, 256 << 20);
     assert_int_equal(CATALOG_REVOKED_MS_MIN, 8 * 24 * 3600 * 1000);
     assert_int_equal(CATALOG_REVOKED_USER_MS_MIN, UINT64_C(46) * 24 * 3600 * 1000);
@@ -66,15 +64,13 @@ static void limits_of_version_3_stay(void **state)
     assert_int_equal(SPAWN_END_MS, 3600 * 1000);
 }
 
-static void limits_of_version_4_stay(void **state)
+static void limits_of_version_4_stay(void **)
 {
-    (void)state;
     assert_int_equal(CATALOG_NODES_MANY_MAX, 16000);
 }
 
-static void limits_of_secrets_stay(void **state)
+static void limits_of_secrets_stay(void **)
 {
-    (void)state;
     assert_int_equal(CATALOG_SECRETS_MAX, 10000);
     assert_int_equal(CATALOG_SECRET_VERSIONS_MAX, 10);
     assert_int_equal(CATALOG_SECRET_BYTES_MAX, 64 << 20);
@@ -83,9 +79,8 @@ static void limits_of_secrets_stay(void **state)
     assert_int_equal(MANIFEST_SECRETS_MAX, 16);
 }
 
-static void limits_of_access_stay(void **state)
+static void limits_of_access_stay(void **)
 {
-    (void)state;
     assert_int_equal(ACCESS_NAMESPACES_MAX, 10000);
     assert_int_equal(ACCESS_ROLES_MAX, 256);
     assert_int_equal(ACCESS_BINDINGS_MAX, 50000);
@@ -96,9 +91,8 @@ static void limits_of_access_stay(void **state)
     assert_int_equal(ACCESS_EMERGENCY_MS, 3600 * 1000);
 }
 
-static void limits_of_version_6_stay(void **state)
+static void limits_of_version_6_stay(void **)
 {
-    (void)state;
     assert_int_equal(CATALOG_NAMED_SETTINGS_MAX, 10000);
     assert_int_equal(SECRET_ROTATION_BYTES, 8 << 20);
     assert_int_equal(ACCESS_TOKEN_USERS_MAX, 10000);
@@ -109,9 +103,8 @@ static void limits_of_version_6_stay(void **state)
     assert_int_equal(AUDIT_UNSTORED_BYTES_MAX, 8 << 20);
 }
 
-static void totals_of_all_namespaces_rise_with_version_10(void **state)
+static void totals_of_all_namespaces_rise_with_version_10(void **)
 {
-    (void)state;
     const struct catalog five = {.cluster_version = VERSION_5},
                          ten = {.cluster_version = VERSION_10};
     assert_int_equal(namespaces_total_max(&five, STORED_API_TOKENS), 10000);
@@ -131,9 +124,8 @@ static bool override_fits(enum scale_bound bound, uint32_t value)
     return status_is_ok(scale_overrides_put(&all, &override, 1, NULL));
 }
 
-static void limits_of_version_7_stay(void **state)
+static void limits_of_version_7_stay(void **)
 {
-    (void)state;
     assert_int_equal(ACCESS_TOKEN_VALUES_MAX, 4);
     assert_int_equal(SCALE_BOUNDS_COUNT, 3);
     assert_true(override_fits(SCALE_MIN, 1000) && !override_fits(SCALE_MIN, 1001));
@@ -142,9 +134,8 @@ static void limits_of_version_7_stay(void **state)
     assert_true(override_fits(SCALE_BUFFER, 1000) && !override_fits(SCALE_BUFFER, 1001));
 }
 
-static void limits_of_version_8_stay(void **state)
+static void limits_of_version_8_stay(void **)
 {
-    (void)state;
     assert_int_equal(ACCESS_OPENED_BYTES, 256);
     assert_int_equal(SSO_GROUPS_MAX, 64);
     assert_int_equal(SSO_MAPPINGS_MAX, 64);
@@ -177,9 +168,8 @@ static void limits_of_version_8_stay(void **state)
     assert_int_equal(VULN_EXCEPTION_MS_MAX, UINT64_C(365) * 24 * 3600 * 1000);
 }
 
-static void limits_of_version_20_stay(void **state)
+static void limits_of_version_20_stay(void **)
 {
-    (void)state;
     assert_int_equal(IMAGE_STACK_MAX, 128);
     assert_int_equal(SPEC_IMAGES_MAX, 192);
     assert_int_equal(IMAGE_ENV_MANY_MAX, 192);

@@ -48,9 +48,8 @@ static uint64_t count_of(const struct log_store *s, const char *function)
     return f == NULL ? 0 : f->count;
 }
 
-static bool skips_none(const void *data, const struct log_entry *e)
+static bool skips_none(const void *, const struct log_entry *)
 {
-    (void)data, (void)e;
     return false;
 }
 
@@ -79,9 +78,8 @@ static void expect(const struct log_store *s, struct logs request, const char *w
     buffer_close(&extents);
 }
 
-static void requests_select_as_on_a_node(void **state)
+static void requests_select_as_on_a_node(void **)
 {
-    (void)state;
     struct log_store s = {.bytes_max = LOG_STORE_BYTES_MAX};
     assert_int_equal(put(&s, log_of("f", 1000)), STATUS_OK);
     assert_int_equal(put(&s, log_of("shop/f", 2000)), STATUS_OK);
@@ -100,9 +98,8 @@ static void requests_select_as_on_a_node(void **state)
     log_store_close(&s);
 }
 
-static void lines_expire_one_by_one(void **state)
+static void lines_expire_one_by_one(void **)
 {
-    (void)state;
     struct log_store s = {.bytes_max = LOG_STORE_BYTES_MAX};
     assert_int_equal(put(&s, log_of("f", 1000)), STATUS_OK);
     s.entries->saved_as = 1;
@@ -119,18 +116,16 @@ static void lines_expire_one_by_one(void **state)
     log_store_close(&s);
 }
 
-static void a_clock_that_is_ahead_keeps_no_line_longer(void **state)
+static void a_clock_that_is_ahead_keeps_no_line_longer(void **)
 {
-    (void)state;
     struct log_store s = {.bytes_max = LOG_STORE_BYTES_MAX};
     assert_int_equal(put(&s, log_of("f", 5 * NOW_MS)), STATUS_OK);
     assert_int_equal(log_entry_last_ms(s.entries), NOW_MS);
     log_store_close(&s);
 }
 
-static void a_function_keeps_its_newest_logs(void **state)
+static void a_function_keeps_its_newest_logs(void **)
 {
-    (void)state;
     struct log_store s = {.bytes_max = LOG_STORE_BYTES_MAX};
     for (uint64_t ms = LOG_STORE_FUNCTION_LOGS_MAX + 2; ms > 0; ms--) {
         assert_int_equal(put(&s, log_of("f", ms)), STATUS_OK);
@@ -142,9 +137,8 @@ static void a_function_keeps_its_newest_logs(void **state)
     log_store_close(&s);
 }
 
-static void a_busy_namespace_displaces_only_its_own_logs(void **state)
+static void a_busy_namespace_displaces_only_its_own_logs(void **)
 {
-    (void)state;
     struct log_store s = {.bytes_max = 10 * SMALL};
     assert_int_equal(put(&s, log_of("small/f", 1)), STATUS_OK);
     assert_int_equal(put(&s, log_of("busy/rare", 2)), STATUS_OK);
@@ -161,9 +155,8 @@ static void a_busy_namespace_displaces_only_its_own_logs(void **state)
     log_store_close(&s);
 }
 
-static void only_a_longer_log_of_the_same_origin_replaces_one(void **state)
+static void only_a_longer_log_of_the_same_origin_replaces_one(void **)
 {
-    (void)state;
     struct log_store s = {.bytes_max = LOG_STORE_BYTES_MAX};
     struct stored_log log = log_of("f", 1000);
     assert_int_equal(put(&s, log), STATUS_OK);
@@ -179,9 +172,8 @@ static void only_a_longer_log_of_the_same_origin_replaces_one(void **state)
     log_store_close(&s);
 }
 
-static void malformed_logs_are_refused(void **state)
+static void malformed_logs_are_refused(void **)
 {
-    (void)state;
     static const uint8_t text[STORED_LOG_BYTES_MAX + 1];
     struct log_store s = {.bytes_max = LOG_STORE_BYTES_MAX};
     struct stored_log log = log_of("../f", 1000);

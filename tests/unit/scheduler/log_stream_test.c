@@ -301,9 +301,8 @@ static int teardown(void **state)
 
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
-static void a_message_that_overtakes_others_counts_them_as_missed(void **state)
+static void a_message_that_overtakes_others_counts_them_as_missed(void **)
 {
-    (void)state;
     struct log_cursor cursor = {};
     struct log_data first = {.instance = {1, 1}, .data = bytes_of("one\n", 4)};
     struct log_data third = {.instance = {1, 1}, .offset = 8, .data = bytes_of("three\n", 6)};

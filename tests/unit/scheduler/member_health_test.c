@@ -62,9 +62,8 @@ static void lacks(size_t id)
     report(id)->payloads_missing = 1;
 }
 
-static void a_removal_needs_a_healthy_quorum_of_the_rest(void **state)
+static void a_removal_needs_a_healthy_quorum_of_the_rest(void **)
 {
-    (void)state;
     assert_int_equal(without(3), REMOVAL_SAFE);
     lacks(2);
     assert_int_equal(without(2), REMOVAL_SAFE);
@@ -80,19 +79,17 @@ static void a_removal_needs_a_healthy_quorum_of_the_rest(void **state)
     assert_int_equal(without(3), REMOVAL_AT_RISK);
 }
 
-static void an_old_report_does_not_count(void **state)
+static void an_old_report_does_not_count(void **)
 {
-    (void)state;
     h->members[1].storage.received_us -= MEMBER_REPORT_MS_MAX * 1000 - 1;
     assert_int_equal(without(3), REMOVAL_SAFE);
     h->members[1].storage.received_us--;
     assert_int_equal(without(3), REMOVAL_NO_QUORUM);
 }
 
-static void a_stopping_scheduler_is_alive_without_reports(void **state)
+static void a_stopping_scheduler_is_alive_without_reports(void **)
 {
     struct member_view *m = &h->members[2];
-    (void)state;
     assert_true(member_is_alive(h, m, NOW_US - 1));
     m->answers = true;
     assert_false(member_is_alive(h, m, NOW_US));
@@ -103,9 +100,8 @@ static void a_stopping_scheduler_is_alive_without_reports(void **state)
     assert_false(member_is_alive(h, m, NOW_US));
 }
 
-static void new_data_has_a_grace_period_except_for_removals(void **state)
+static void new_data_has_a_grace_period_except_for_removals(void **)
 {
-    (void)state;
     report(2)->complete_index = INDEX - 1;
     assert_int_equal(condition(2), MEMBER_OK);
     assert_int_equal(without(3), REMOVAL_REDUCED);
@@ -114,17 +110,15 @@ static void new_data_has_a_grace_period_except_for_removals(void **state)
     assert_int_equal(condition(2), MEMBER_CHECKING);
 }
 
-static void a_new_member_has_no_grace_period(void **state)
+static void a_new_member_has_no_grace_period(void **)
 {
-    (void)state;
     report(3)->complete_index = INDEX - 1;
     member_health_advance(h, NOW_US, INDEX, INDEX);
     assert_int_equal(condition(3), MEMBER_CHECKING);
 }
 
-static void data_is_lost_only_if_the_leader_lacks_it_too(void **state)
+static void data_is_lost_only_if_the_leader_lacks_it_too(void **)
 {
-    (void)state;
     report(2)->payloads_missing = report(2)->payloads_lost = 1;
     assert_int_equal(condition(2), MEMBER_INCOMPLETE);
     report(1)->payloads_missing = report(1)->payloads_lost = 1;
@@ -133,9 +127,8 @@ static void data_is_lost_only_if_the_leader_lacks_it_too(void **state)
     assert_int_equal(without(3), REMOVAL_SAFE);
 }
 
-static void a_full_leader_hands_over_to_the_best_voter(void **state)
+static void a_full_leader_hands_over_to_the_best_voter(void **)
 {
-    (void)state;
     assert_int_equal(member_health_successor(h), 0);
     lacks(2);
     assert_int_equal(member_health_successor(h), 3);
@@ -148,9 +141,8 @@ static void a_full_leader_hands_over_to_the_best_voter(void **state)
     assert_int_equal(member_health_handover(h), 0);
 }
 
-static void equal_disks_do_not_pass_leadership_around(void **state)
+static void equal_disks_do_not_pass_leadership_around(void **)
 {
-    (void)state;
     report(1)->free_bytes = 499 * MIB;
     report(2)->free_bytes = report(3)->free_bytes = 530 * MIB;
     assert_int_equal(member_health_handover(h), 0);

@@ -39,56 +39,45 @@ STUB(replica_transfer);
 STUB(payloads_report);
 STUB(member_health_handover);
 
-struct core_time stub_server_now(const struct server *s)
+struct core_time stub_server_now(const struct server *)
 {
-    (void)s;
     return f.world->now;
 }
 
-const char *stub_members_name(struct server *s, uint64_t id)
+const char *stub_members_name(struct server *, uint64_t)
 {
-    (void)s;
-    (void)id;
     return "s2";
 }
 
-struct replica_status stub_replica_status(const struct replica *r)
+struct replica_status stub_replica_status(const struct replica *)
 {
-    (void)r;
     return (struct replica_status){.disk_low = f.refuses_entries};
 }
 
-size_t stub_replica_members(const struct replica *r, struct replica_member out[REPLICA_MEMBERS_MAX])
+size_t stub_replica_members(const struct replica *, struct replica_member[REPLICA_MEMBERS_MAX])
 {
-    (void)r;
-    (void)out;
     return 0;
 }
 
-uint64_t stub_replica_members_index(const struct replica *r)
+uint64_t stub_replica_members_index(const struct replica *)
 {
-    (void)r;
     return 0;
 }
 
-void stub_replica_transfer(struct replica *r, uint64_t id, replica_change_cb cb, void *data)
+void stub_replica_transfer(struct replica *, uint64_t id, replica_change_cb cb, void *data)
 {
-    (void)r;
     assert_int_equal(id, SUCCESSOR);
     assert_ptr_equal(data, &f.server);
     f.transfers++;
     f.transferred = cb;
 }
 
-void stub_payloads_report(const struct payloads *p, struct member_report *r)
+void stub_payloads_report(const struct payloads *, struct member_report *)
 {
-    (void)p;
-    (void)r;
 }
 
-uint64_t stub_member_health_handover(const struct member_health *h)
+uint64_t stub_member_health_handover(const struct member_health *)
 {
-    (void)h;
     return SUCCESSOR;
 }
 
@@ -125,23 +114,20 @@ static int teardown(void **state)
     return world_teardown(state);
 }
 
-static void a_new_leader_that_can_store_entries_waits(void **state)
+static void a_new_leader_that_can_store_entries_waits(void **)
 {
-    (void)state;
     assert_int_equal(transfers_after(SETTLE_MS - 1), 0);
     assert_int_equal(transfers_after(1), 1);
 }
 
-static void a_new_leader_that_cannot_store_entries_does_not_wait(void **state)
+static void a_new_leader_that_cannot_store_entries_does_not_wait(void **)
 {
-    (void)state;
     f.refuses_entries = true;
     assert_int_equal(transfers_after(0), 1);
 }
 
-static void a_failed_transfer_is_repeated_after_a_pause(void **state)
+static void a_failed_transfer_is_repeated_after_a_pause(void **)
 {
-    (void)state;
     assert_int_equal(transfers_after(SETTLE_MS), 1);
     assert_int_equal(transfers_after(SETTLE_MS), 1);
     f.transferred(&f.server, status_of(STATUS_TIMEOUT), "");

@@ -165,9 +165,8 @@ static inline enum status_code upload(struct world *w, const char *space, unsign
     return code;
 }
 
-static inline void note_done(void *data, struct status s, const char *message, uint64_t index)
+static inline void note_done(void *data, struct status s, const char *message, uint64_t)
 {
-    (void)index;
     *(enum status_code *)data = s.code;
     (void)snprintf(msg.text, sizeof msg.text, "%s", message);
 }

@@ -271,9 +271,8 @@ static void renew(struct world *w)
     ALICE_DOES(w, ACCESS_USED, access_used, .uses = &shown, .uses_count = 1);
 }
 
-static void expire(struct world *w)
+static void expire(struct world *)
 {
-    (void)w;
 }
 
 struct way {
@@ -515,9 +514,8 @@ static void combination_run(const struct way *y, const struct work *k, unsigned 
     (void)world_teardown(&state);
 }
 
-static void all_work_ends_with_its_right_and_gets_no_later_secret(void **state)
+static void all_work_ends_with_its_right_and_gets_no_later_secret(void **)
 {
-    (void)state;
     for (const struct way *y = ways; y < ways + COUNT(ways); y++) {
         for (const struct work *k = works; k < works + COUNT(works); k++) {
             for (unsigned v = 0; v < (y->needs_opener ? WITHOUT_OPENER : VARIANTS); v++) {
@@ -529,9 +527,8 @@ static void all_work_ends_with_its_right_and_gets_no_later_secret(void **state)
 }
 
 /* A namespace that turns private leaves the right to upload for other namespaces. */
-static void the_lanes_of_an_upload_end_with_its_right(void **unused)
+static void the_lanes_of_an_upload_end_with_its_right(void **)
 {
-    (void)unused;
     for (const struct way *y = ways; y < ways + COUNT(ways); y++) {
         void *state;
         struct world *w = world_for(&state, &works[STREAM]);

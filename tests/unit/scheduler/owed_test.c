@@ -36,23 +36,19 @@ struct replica_status __wrap_replica_status(const struct replica *r);
 struct session *__wrap_members_session(struct server *s, uint64_t member_id, bool bulk);
 void __wrap_session_send(struct server *s, struct session *to, const struct message *m);
 
-struct replica_status __wrap_replica_status(const struct replica *r)
+struct replica_status __wrap_replica_status(const struct replica *)
 {
-    (void)r;
     return raft;
 }
 
-struct session *__wrap_members_session(struct server *s, uint64_t member_id, bool bulk)
+struct session *__wrap_members_session(struct server *, uint64_t member_id, bool)
 {
-    (void)s;
-    (void)bulk;
     assert_int_equal(member_id, member_id_of("s2"));
     return &to_leader;
 }
 
-void __wrap_session_send(struct server *s, struct session *to, const struct message *m)
+void __wrap_session_send(struct server *, struct session *to, const struct message *m)
 {
-    (void)s;
     assert_ptr_equal(to, &to_leader);
     assert_int_equal(m->type, MESSAGE_AUDIT_HAVE);
     audit_leader_have(leader.server.audit, member_id_of("s1"), &m->audit_have);
@@ -107,9 +103,8 @@ static void follower_sees(uint64_t leader_id, uint64_t commit_index)
 }
 
 /* The follower owes a record, and knows no leader. */
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     const struct audit_entry e = {
         .who = "user/alice", .action = "backup_get", .detail = DETAIL, .count = 1};
     member_open(&follower, (struct name){"s1"});
@@ -121,9 +116,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     member_close(&follower);
     member_close(&leader);
     return 0;
@@ -143,9 +137,8 @@ static void expect_recorded(void)
     assert_false(owes(&leader));
 }
 
-static void a_record_stays_until_the_leader_has_committed_something(void **state)
+static void a_record_stays_until_the_leader_has_committed_something(void **)
 {
-    (void)state;
     follower_sees(member_id_of("s2"), 7);
     assert_true(owes(&follower));
     replay(&leader);
@@ -156,9 +149,8 @@ static void a_record_stays_until_the_leader_has_committed_something(void **state
 }
 
 /* A follower that was behind learns of old commits from a leader that is not ready. */
-static void a_leader_that_has_its_state_and_is_not_ready_keeps_the_record(void **state)
+static void a_leader_that_has_its_state_and_is_not_ready_keeps_the_record(void **)
 {
-    (void)state;
     replay(&leader);
     follower_sees(member_id_of("s2"), 900);
     assert_false(owes(&follower));
@@ -166,9 +158,8 @@ static void a_leader_that_has_its_state_and_is_not_ready_keeps_the_record(void *
     expect_recorded();
 }
 
-static void a_leader_without_its_state_keeps_the_record_over_a_restart(void **state)
+static void a_leader_without_its_state_keeps_the_record_over_a_restart(void **)
 {
-    (void)state;
     follower_sees(member_id_of("s2"), 900);
     audit_files_close(&leader.server);
     assert_int_equal(audit_files_open(&leader.server, NULL).code, STATUS_OK);

@@ -340,9 +340,8 @@ static void a_later_attempt_replaces_the_parts_of_a_lost_attempt(void **state)
     assert_true(named(w, 20) && named(w, 21));
 }
 
-static void count(void *data, const struct digest *payload)
+static void count(void *data, const struct digest *)
 {
-    (void)payload;
     ++*(unsigned *)data;
 }
 

@@ -32,9 +32,8 @@ static void give_all(struct pending_shares *s, size_t bytes, struct taken *t)
     }
 }
 
-static void each_gets_as_much_as_is_left(void **state)
+static void each_gets_as_much_as_is_left(void **)
 {
-    (void)state;
     struct pending_shares s = {.count_max = 12, .bytes_max = 100};
     struct taken a, b, d, again;
     take_all(&s, "a", 0, &a);
@@ -54,9 +53,8 @@ static void each_gets_as_much_as_is_left(void **state)
     assert_int_equal(s.count, 0);
 }
 
-static void bytes_are_shared_alike(void **state)
+static void bytes_are_shared_alike(void **)
 {
-    (void)state;
     struct pending_shares s = {.count_max = 100, .bytes_max = 120};
     struct taken a, b;
     take_all(&s, "a", 10, &a);

@@ -31,18 +31,16 @@ static double prepared(const struct pool_forecast *f, uint32_t spare_milli)
     return pool_forecast_load(f, pool_forecast_growth(f, spare_milli, BOOT_MS));
 }
 
-static void a_constant_load_gets_no_spare_capacity(void **state)
+static void a_constant_load_gets_no_spare_capacity(void **)
 {
-    (void)state;
     struct pool_forecast f = {};
     assert_float_equal(prepared(&f, 950), 0, 0);
     hold(&f, 4, 7300);
     assert_float_equal(prepared(&f, 1000), 4, 0);
 }
 
-static void the_dips_of_a_steady_load_are_no_growth(void **state)
+static void the_dips_of_a_steady_load_are_no_growth(void **)
 {
-    (void)state;
     struct pool_forecast f = {};
     for (uint32_t k = 0; k < 200; k++) {
         hold(&f, 2.75, 11);
@@ -51,9 +49,8 @@ static void the_dips_of_a_steady_load_are_no_growth(void **state)
     assert_float_equal(prepared(&f, 950), 3, 0);
 }
 
-static void one_step_counts_only_for_a_high_spare(void **state)
+static void one_step_counts_only_for_a_high_spare(void **)
 {
-    (void)state;
     struct pool_forecast f = {};
     steps(&f, 10, 20, 1);
     hold(&f, 10, 10);
@@ -61,9 +58,8 @@ static void one_step_counts_only_for_a_high_spare(void **state)
     assert_float_equal(prepared(&f, 990), 20, 0.01);
 }
 
-static void repeated_steps_are_prepared_for_until_they_end(void **state)
+static void repeated_steps_are_prepared_for_until_they_end(void **)
 {
-    (void)state;
     struct pool_forecast f = {};
     steps(&f, 10, 20, 6);
     hold(&f, 10, 10);
@@ -73,9 +69,8 @@ static void repeated_steps_are_prepared_for_until_they_end(void **state)
     assert_float_equal(prepared(&f, 950), 10, 0);
 }
 
-static void the_top_of_a_step_is_not_multiplied_again(void **state)
+static void the_top_of_a_step_is_not_multiplied_again(void **)
 {
-    (void)state;
     struct pool_forecast f = {};
     steps(&f, 2, 20, 6);
     assert_true(pool_forecast_growth(&f, 950, BOOT_MS) > 8);
@@ -84,17 +79,15 @@ static void the_top_of_a_step_is_not_multiplied_again(void **state)
     assert_float_equal(prepared(&f, 950), 0, 0);
 }
 
-static void bursts_from_nothing_are_no_growth(void **state)
+static void bursts_from_nothing_are_no_growth(void **)
 {
-    (void)state;
     struct pool_forecast f = {};
     steps(&f, 0, 20, 6);
     assert_float_equal(prepared(&f, 950), 20, 0);
 }
 
-static void catching_up_with_a_backlog_is_no_growth(void **state)
+static void catching_up_with_a_backlog_is_no_growth(void **)
 {
-    (void)state;
     struct pool_forecast f = {};
     for (uint32_t k = 1; k <= 400; k++) {
         pool_forecast_note(&f, k / 20.0, true, BOOT_MS);
@@ -103,9 +96,8 @@ static void catching_up_with_a_backlog_is_no_growth(void **state)
     assert_float_equal(prepared(&f, 950), 20, 0);
 }
 
-static void a_boot_longer_than_the_ring_reads_within_it(void **state)
+static void a_boot_longer_than_the_ring_reads_within_it(void **)
 {
-    (void)state;
     struct pool_forecast f = {};
     for (uint32_t k = 0; k < 3 * POOL_FORECAST_SECONDS_MAX; k++) {
         pool_forecast_note(&f, 1 + k, false, 3600000);
@@ -114,18 +106,16 @@ static void a_boot_longer_than_the_ring_reads_within_it(void **state)
     assert_float_equal(f.growths[0], 0, 0);
 }
 
-static void a_backlog_counts_by_its_run_time(void **state)
+static void a_backlog_counts_by_its_run_time(void **)
 {
-    (void)state;
     assert_int_equal(pool_backlog_slots(600, 1000000, BOOT_MS), 10);
     assert_int_equal(pool_backlog_slots(600, 3600000000, BOOT_MS), 600);
     assert_int_equal(pool_backlog_slots(1, 0, BOOT_MS), 1);
     assert_int_equal(pool_backlog_slots(0, 1000000, BOOT_MS), 0);
 }
 
-static void keep_is_two_boots_within_bounds(void **state)
+static void keep_is_two_boots_within_bounds(void **)
 {
-    (void)state;
     assert_int_equal(pool_keep_ms(1000), 120000);
     assert_int_equal(pool_keep_ms(180000), 360000);
     assert_int_equal(pool_keep_ms(3600000), 600000);
@@ -136,9 +126,8 @@ static void note(struct pool_peaks *p, uint32_t machines, uint64_t second)
     pool_peaks_note(p, (struct pool_peak){machines, second * SECOND_US}, KEEP_MS);
 }
 
-static void a_peak_keeps_machines_but_adds_none(void **state)
+static void a_peak_keeps_machines_but_adds_none(void **)
 {
-    (void)state;
     struct pool_peaks p = {};
     note(&p, 20, 0);
     assert_int_equal(pool_peaks_target(&p, 20, 3), 20);
@@ -150,9 +139,8 @@ static void a_peak_keeps_machines_but_adds_none(void **state)
     assert_int_equal(pool_peaks_target(&p, 4, 5), 4);
 }
 
-static void too_many_peaks_keep_machines_longer(void **state)
+static void too_many_peaks_keep_machines_longer(void **)
 {
-    (void)state;
     struct pool_peaks p = {};
     for (uint32_t k = 0; k < 100; k++) {
         note(&p, 100 - k, k);
@@ -163,9 +151,8 @@ static void too_many_peaks_keep_machines_longer(void **state)
     assert_int_equal(p.peaks[0].machines, 0);
 }
 
-static void the_noisy_tail_of_a_batch_is_no_second_burst(void **state)
+static void the_noisy_tail_of_a_batch_is_no_second_burst(void **)
 {
-    (void)state;
     static struct pool_bursts b;
     static const double loads[] = {100, 24, 24.1, 5, 0, 0.1, 0};
     for (size_t k = 0; k < sizeof loads / sizeof loads[0]; k++) {
@@ -177,9 +164,8 @@ static void the_noisy_tail_of_a_batch_is_no_second_burst(void **state)
     assert_true(pool_bursts_recur(&b));
 }
 
-static void a_new_leader_keeps_spare_capacity_beside_minimums(void **state)
+static void a_new_leader_keeps_spare_capacity_beside_minimums(void **)
 {
-    (void)state;
     static struct pool_forecast f;
     pool_forecast_note(&f, 0.5, false, 60000);
     assert_int_equal(pool_forecast_held(&f, (struct pool_anchor){9, 0.5, true}, 3, 60000), 4);

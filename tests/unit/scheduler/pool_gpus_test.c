@@ -51,18 +51,16 @@ static void expect_replacement_after_ten_minutes(const char *fault)
     expect_records(provider.world, text);
 }
 
-static void a_machine_with_one_degraded_gpu_is_replaced(void **state)
+static void a_machine_with_one_degraded_gpu_is_replaced(void **)
 {
-    (void)state;
     (void)model_in_pool("4", 2);
     run(SETTLED_MS);
     first_machine_gets(1, GPU_HEALTH_DEGRADED);
     expect_replacement_after_ten_minutes("a GPU is degraded");
 }
 
-static void a_machine_that_lists_fewer_gpus_is_replaced(void **state)
+static void a_machine_that_lists_fewer_gpus_is_replaced(void **)
 {
-    (void)state;
     (void)model_in_pool("4", 2);
     run(SETTLED_MS);
     faulty.gpus_count = 1;
@@ -70,9 +68,8 @@ static void a_machine_that_lists_fewer_gpus_is_replaced(void **state)
     expect_replacement_after_ten_minutes("a GPU has disappeared");
 }
 
-static void a_machine_whose_gpu_recovers_stays(void **state)
+static void a_machine_whose_gpu_recovers_stays(void **)
 {
-    (void)state;
     const struct load *model = model_in_pool("1", 1);
     run(SETTLED_MS);
     first_machine_gets(0, GPU_HEALTH_DEGRADED);
@@ -84,9 +81,8 @@ static void a_machine_whose_gpu_recovers_stays(void **state)
     assert_true(provider.added == 1 && model->starts == 1);
 }
 
-static void the_work_of_a_machine_that_has_worked_gets_another_at_once(void **state)
+static void the_work_of_a_machine_that_has_worked_gets_another_at_once(void **)
 {
-    (void)state;
     const struct load *model = model_in_pool("4", 1);
     run_minutes(11);
     first_machine_gets(0, GPU_HEALTH_FAILED);
@@ -96,9 +92,8 @@ static void the_work_of_a_machine_that_has_worked_gets_another_at_once(void **st
     assert_true(provider.machines[0].ended && provider.added == 2);
 }
 
-static void a_gpu_that_has_lost_its_model_does_not_change_what_the_pool_offers(void **state)
+static void a_gpu_that_has_lost_its_model_does_not_change_what_the_pool_offers(void **)
 {
-    (void)state;
     const struct load *model = model_in_pool("1", 1);
     run(SETTLED_MS);
     faulty_gpus[0] = (struct gpu_report){.uuid = "unknown-0"};
@@ -107,9 +102,8 @@ static void a_gpu_that_has_lost_its_model_does_not_change_what_the_pool_offers(v
     assert_int_equal(model->starts, 2);
 }
 
-static void degraded_gpus_on_each_machine_do_not_fill_the_pool(void **state)
+static void degraded_gpus_on_each_machine_do_not_fill_the_pool(void **)
 {
-    (void)state;
     (void)model_in_pool("10", 1);
     healthy_gpus[0].health = GPU_HEALTH_DEGRADED;
     for (unsigned minute = 0; minute < 45; minute++) {
@@ -119,9 +113,8 @@ static void degraded_gpus_on_each_machine_do_not_fill_the_pool(void **state)
 }
 
 /* The successors come after 10, 30, 70 and 150 minutes. */
-static void machines_that_are_all_faulty_are_replaced_ever_more_rarely(void **state)
+static void machines_that_are_all_faulty_are_replaced_ever_more_rarely(void **)
 {
-    (void)state;
     const struct load *model = model_in_pool("10", 1);
     healthy_gpus[0].health = GPU_HEALTH_FAILED;
     run_minutes(120);
@@ -134,9 +127,8 @@ static void machines_that_are_all_faulty_are_replaced_ever_more_rarely(void **st
     assert_int_equal(model->starts, 1);
 }
 
-static void a_faulty_successor_does_not_displace_a_machine_that_serves(void **state)
+static void a_faulty_successor_does_not_displace_a_machine_that_serves(void **)
 {
-    (void)state;
     const struct load *model = model_in_pool("1", 1);
     run_minutes(11);
     first_machine_gets(0, GPU_HEALTH_DEGRADED);

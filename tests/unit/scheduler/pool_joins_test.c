@@ -309,9 +309,8 @@ static void connected_agents_get_the_change_and_new_agents_the_whole_list(void *
     expect(w, "a2 lead term=5 -web/w1 -4200112233445566-4200112233445566\n");
 }
 
-static void a_single_revocation_replaces_the_entry_of_its_name(void **state)
+static void a_single_revocation_replaces_the_entry_of_its_name(void **)
 {
-    (void)state;
     struct revocations *r = revocations_new();
     assert_int_equal(revocations_add(r, "web/z").code, STATUS_OK);
     assert_int_equal(revocations_add(r, "agent/any").code, STATUS_OK);

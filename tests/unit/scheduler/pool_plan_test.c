@@ -49,9 +49,8 @@ static void finish(void)
     assert_in_range(fleet_looks(plan.fleet), 0, LOOKS_MAX);
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     fleet = fleet_new();
     machine = fleet_node_add(fleet, "n", NULL);
     fleet_node_describe(fleet, machine,
@@ -66,9 +65,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     plan_close(&plan);
     fleet_give(fleet, hold);
     fleet_group_free(fleet, group);
@@ -77,9 +75,8 @@ static int teardown(void **state)
     return 0;
 }
 
-static void a_nearly_full_cluster_grows_in_few_slices(void **state)
+static void a_nearly_full_cluster_grows_in_few_slices(void **)
 {
-    (void)state;
     nodes_add(NODES, 3500);
     for (unsigned k = 0; k < FUNCTIONS; k++) {
         (void)lacking_add(k % 2 == 0 ? 1500 : 900, 1, 0);
@@ -88,17 +85,15 @@ static void a_nearly_full_cluster_grows_in_few_slices(void **state)
     assert_int_equal(plan.pools[0].machines, NODES + 2500 + 2500 / 4);
 }
 
-static void a_half_empty_cluster_shrinks_in_few_slices(void **state)
+static void a_half_empty_cluster_shrinks_in_few_slices(void **)
 {
-    (void)state;
     nodes_add(NODES, 1500);
     finish();
     assert_int_equal(plan.pools[0].machines, NODES / 2);
 }
 
-static void a_new_machine_of_an_earlier_pool_is_filled(void **state)
+static void a_new_machine_of_an_earlier_pool_is_filled(void **)
 {
-    (void)state;
     (void)lacking_add(1000, 8, 1);
     for (unsigned k = 0; k < 4; k++) {
         (void)lacking_add(1000, 1, 0);
@@ -109,9 +104,8 @@ static void a_new_machine_of_an_earlier_pool_is_filled(void **state)
 }
 
 /* Memory is full. Two instances work, two rest, and the pool prepares for a doubling. */
-static void resting_instances_count_as_spare_ones(void **state)
+static void resting_instances_count_as_spare_ones(void **)
 {
-    (void)state;
     struct plan_need *n =
         need_add((struct plan_need){.size = {.cpu_millis = 1000, .memory_bytes = 1000},
                                     .pools = 1,
@@ -129,9 +123,8 @@ static void resting_instances_count_as_spare_ones(void **state)
     assert_int_equal(plan.pools[0].spare, 2);
 }
 
-static void shares_fill_the_gpus_that_they_have_opened(void **state)
+static void shares_fill_the_gpus_that_they_have_opened(void **)
 {
-    (void)state;
     struct gpu_report gpu = {.uuid = "GPU-1", .health = GPU_HEALTH_OK};
     const struct gpu_inventory one = {
         .state = GPU_STATE_OK, .gpus = &gpu, .gpus_count = 1, .shared = true};

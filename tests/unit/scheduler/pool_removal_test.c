@@ -30,9 +30,8 @@ static void pool_begin(const char *machines, const char *max)
 
 /* ---- Shrinking ---- */
 
-static void a_minimum_keeps_its_spread(void **state)
+static void a_minimum_keeps_its_spread(void **)
 {
-    (void)state;
     pool_begin("5", "10");
     provider.world->spec.spread = "node";
     add((struct load){.name = "api", .cpu = 100, .min = 3});
@@ -44,9 +43,8 @@ static void a_minimum_keeps_its_spread(void **state)
     expect_records(provider.world, "the emptiest machine stays for the placement.spread of api");
 }
 
-static void spread_instances_move_to_nodes_without_their_kind(void **state)
+static void spread_instances_move_to_nodes_without_their_kind(void **)
 {
-    (void)state;
     pool_begin("4", "10");
     provider.world->spec.spread = "node";
     add((struct load){.name = "a", .cpu = 100, .min = 2});
@@ -57,9 +55,8 @@ static void spread_instances_move_to_nodes_without_their_kind(void **state)
     assert_int_equal(nodes_of("a") + nodes_of("b"), 4);
 }
 
-static void a_node_that_idle_instances_fill_takes_no_spread_instance(void **state)
+static void a_node_that_idle_instances_fill_takes_no_spread_instance(void **)
 {
-    (void)state;
     pool_begin("3", "3");
     provider.world->spec.spread = "node";
     add((struct load){.name = "api", .cpu = 100, .memory = 200, .min = 2});
@@ -79,9 +76,8 @@ static void a_node_that_idle_instances_fill_takes_no_spread_instance(void **stat
     expect_steady("cpu", 3);
 }
 
-static void load_that_is_spread_holds_two_machines(void **state)
+static void load_that_is_spread_holds_two_machines(void **)
 {
-    (void)state;
     pool_begin("6", "10");
     provider.world->spec.spread = "node";
     add((struct load){.name = "work", .cpu = 100, .ms = 2000, .backlog = 6});
@@ -93,9 +89,8 @@ static void load_that_is_spread_holds_two_machines(void **state)
     assert_int_equal(nodes_of("work"), 2);
 }
 
-static void spread_over_a_label_keeps_a_machine_in_each_zone(void **state)
+static void spread_over_a_label_keeps_a_machine_in_each_zone(void **)
 {
-    (void)state;
     const char *const pools[][2] = {{"a", "zone=a"}, {"b", "zone=b"}};
     for (size_t k = 0; k < 2; k++) {
         pool_create(pools[k][0], "10");
@@ -112,9 +107,8 @@ static void spread_over_a_label_keeps_a_machine_in_each_zone(void **state)
     expect_steady("b", 1);
 }
 
-static void an_explicit_idle_holds_its_machine(void **state)
+static void an_explicit_idle_holds_its_machine(void **)
 {
-    (void)state;
     pool_create("cpu", "10");
     provider.world->spec.idle_auto = false;
     const struct load *model = add((struct load){.name = "model", .cpu = 100, .idle_ms = 200000});
@@ -127,9 +121,8 @@ static void an_explicit_idle_holds_its_machine(void **state)
     assert_int_equal(model->starts, 1);
 }
 
-static void idle_instances_move_with_an_explicit_idle(void **state)
+static void idle_instances_move_with_an_explicit_idle(void **)
 {
-    (void)state;
     pool_begin("4", "10");
     provider.world->spec.idle_auto = false;
     struct load *model = add((struct load){
@@ -144,9 +137,8 @@ static void idle_instances_move_with_an_explicit_idle(void **state)
     assert_int_equal(model->starts, 6);
 }
 
-static void moving_idle_instances_need_no_cpu_at_once(void **state)
+static void moving_idle_instances_need_no_cpu_at_once(void **)
 {
-    (void)state;
     pool_begin("2", "10");
     provider.world->spec.idle_auto = false;
     pool_set("cpu", "max", "2");
@@ -162,18 +154,16 @@ static void moving_idle_instances_need_no_cpu_at_once(void **state)
     assert_true(provider.added == 2 && workload_held(provider.load, model) == 8);
 }
 
-static void an_idle_instance_with_spread_holds_no_machine(void **state)
+static void an_idle_instance_with_spread_holds_no_machine(void **)
 {
-    (void)state;
     pool_create("cpu", "10");
     provider.world->spec.spread = "node";
     workload_call(provider.load, add((struct load){.name = "api", .cpu = 100, .idle_ms = LONG_MS}));
     expect_steady("cpu", 0);
 }
 
-static void an_idle_instance_brings_no_machine(void **state)
+static void an_idle_instance_brings_no_machine(void **)
 {
-    (void)state;
     pool_create("cpu", "10");
     provider.world->spec.idle_auto = false;
     workload_call(provider.load,
@@ -184,9 +174,8 @@ static void an_idle_instance_brings_no_machine(void **state)
     assert_int_equal(provider.added, 1);
 }
 
-static void a_machine_with_a_cache_leaves_last(void **state)
+static void a_machine_with_a_cache_leaves_last(void **)
 {
-    (void)state;
     static struct cache_report cache = {.name = "models", .bytes = 1};
     static struct volume_inventory volumes = {.disk_bytes = 9, .caches = &cache, .caches_count = 1};
     pool_begin("1", "10");
@@ -208,9 +197,8 @@ static const struct load *only_machine_serves(void)
     return api;
 }
 
-static void the_successor_exceeds_max_and_serves_first(void **state)
+static void the_successor_exceeds_max_and_serves_first(void **)
 {
-    (void)state;
     const struct load *api = only_machine_serves();
     provider.boot_ms = 20000;
     pool_set("cpu", "option", "type=other");
@@ -226,9 +214,8 @@ static void the_successor_exceeds_max_and_serves_first(void **state)
     assert_true(provider.machines[0].ended && provider.added == 2);
 }
 
-static void a_refused_option_removes_no_machine(void **state)
+static void a_refused_option_removes_no_machine(void **)
 {
-    (void)state;
     const struct load *api = only_machine_serves();
     provider.error = "invalid";
     pool_set("cpu", "option", "typo=large");
@@ -241,9 +228,8 @@ static void a_refused_option_removes_no_machine(void **state)
     assert_int_equal(counts("cpu").outdated, 0);
 }
 
-static void a_machine_stays_if_its_successor_cannot_run_its_work(void **state)
+static void a_machine_stays_if_its_successor_cannot_run_its_work(void **)
 {
-    (void)state;
     const struct load *api = only_machine_serves();
     provider.offer.cpu_millis = 500;
     pool_set("cpu", "option", "type=small");
@@ -254,9 +240,8 @@ static void a_machine_stays_if_its_successor_cannot_run_its_work(void **state)
     expect_records(provider.world, "because its successor would not run api");
 }
 
-static void a_pause_of_the_leader_is_no_time_to_boot(void **state)
+static void a_pause_of_the_leader_is_no_time_to_boot(void **)
 {
-    (void)state;
     provider.world->core->config.pause_ms = CORE_PAUSE_MS;
     provider.boot_ms = 20000;
     pool_create("cpu", "2");
@@ -269,9 +254,8 @@ static void a_pause_of_the_leader_is_no_time_to_boot(void **state)
     assert_int_equal(provider.added, 1);
 }
 
-static void a_typo_that_is_corrected_during_the_boot_costs_no_machine(void **state)
+static void a_typo_that_is_corrected_during_the_boot_costs_no_machine(void **)
 {
-    (void)state;
     const struct load *api = only_machine_serves();
     provider.boot_ms = 20000;
     pool_set("cpu", "option", "type=small");
@@ -284,9 +268,8 @@ static void a_typo_that_is_corrected_during_the_boot_costs_no_machine(void **sta
     assert_int_equal(counts("cpu").outdated, 0);
 }
 
-static void a_successor_is_judged_after_its_gvisor_probe(void **state)
+static void a_successor_is_judged_after_its_gvisor_probe(void **)
 {
-    (void)state;
     provider.offer.gvisor = "systrap";
     provider.world->spec.isolation = "gvisor";
     const struct load *api = only_machine_serves();
@@ -301,9 +284,8 @@ static void a_successor_is_judged_after_its_gvisor_probe(void **state)
     assert_true(provider.machines[0].ended && provider.added == 2);
 }
 
-static void a_machine_that_recovers_is_not_outdated(void **state)
+static void a_machine_that_recovers_is_not_outdated(void **)
 {
-    (void)state;
     provider.offer.gpu = &(struct gpu_inventory){.state = GPU_STATE_NONE};
     pool_begin("1", "1");
     provider.error = "quota";
@@ -316,9 +298,8 @@ static void a_machine_that_recovers_is_not_outdated(void **state)
     assert_int_equal(provider.added, 1);
 }
 
-static void an_outdated_machine_that_leaves_at_max_gets_a_successor(void **state)
+static void an_outdated_machine_that_leaves_at_max_gets_a_successor(void **)
 {
-    (void)state;
     const struct load *api = only_machine_serves();
     const struct command drain = {
         .type = COMMAND_MACHINE_MOVE,
@@ -331,9 +312,8 @@ static void an_outdated_machine_that_leaves_at_max_gets_a_successor(void **state
     assert_true(api->starts == 2 && provider.added == 2);
 }
 
-static void a_setting_replaces_each_machine_once(void **state)
+static void a_setting_replaces_each_machine_once(void **)
 {
-    (void)state;
     pool_begin("3", "3");
     workload_set(provider.load, REPLACE_SETTING, "now");
     run(3 * (uint64_t)SETTLED_MS);
@@ -341,9 +321,8 @@ static void a_setting_replaces_each_machine_once(void **state)
     assert_int_equal(provider.added, 6);
 }
 
-static void a_late_refusal_does_not_block_corrected_options(void **state)
+static void a_late_refusal_does_not_block_corrected_options(void **)
 {
-    (void)state;
     char id[WORD_BYTES] = "";
     const struct message poll = {
         .type = MESSAGE_QUERY,
@@ -362,9 +341,8 @@ static void a_late_refusal_does_not_block_corrected_options(void **state)
     expect_steady("cpu", 1);
 }
 
-static void denied_is_retried_every_ten_minutes(void **state)
+static void denied_is_retried_every_ten_minutes(void **)
 {
-    (void)state;
     provider.error = "denied";
     pool_begin("1", "1");
     run(11 * 60000);

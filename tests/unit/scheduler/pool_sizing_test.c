@@ -16,9 +16,8 @@
 
 /* ---- How many ---- */
 
-static void a_backlog_brings_machines_and_idle_instances_hold_none(void **state)
+static void a_backlog_brings_machines_and_idle_instances_hold_none(void **)
 {
-    (void)state;
     pool_create("cpu", "10");
     struct load *work =
         add((struct load){.name = "work", .cpu = 250, .ms = 8000, .idle_ms = LONG_MS});
@@ -30,35 +29,31 @@ static void a_backlog_brings_machines_and_idle_instances_hold_none(void **state)
     expect_steady("cpu", 0);
 }
 
-static void short_calls_hold_their_machine(void **state)
+static void short_calls_hold_their_machine(void **)
 {
-    (void)state;
     pool_create("cpu", "10");
     add((struct load){.name = "api", .cpu = 250, .ms = 1, .call_every_ms = 7000});
     expect_steady("cpu", 1);
 }
 
-static void scaling_min_counts_in_full_although_it_is_idle(void **state)
+static void scaling_min_counts_in_full_although_it_is_idle(void **)
 {
-    (void)state;
     pool_create("cpu", "10");
     const struct load *api = add((struct load){.name = "api", .cpu = 250, .min = 9});
     expect_steady("cpu", 3);
     assert_int_equal(workload_held(provider.load, api), 9);
 }
 
-static void a_buffer_counts(void **state)
+static void a_buffer_counts(void **)
 {
-    (void)state;
     pool_create("cpu", "10");
     provider.world->spec.scale_buffer = 4;
     add((struct load){.name = "api", .cpu = 250, .ms = LONG_MS, .backlog = 1});
     expect_steady("cpu", 2);
 }
 
-static void large_instances_need_a_machine_each_and_small_ones_fill_them(void **state)
+static void large_instances_need_a_machine_each_and_small_ones_fill_them(void **)
 {
-    (void)state;
     pool_create("cpu", "10");
     add((struct load){.name = "large", .cpu = 750, .ms = LONG_MS, .backlog = 4});
     expect_steady("cpu", 4);
@@ -66,9 +61,8 @@ static void large_instances_need_a_machine_each_and_small_ones_fill_them(void **
     expect_steady("cpu", 4);
 }
 
-static void anti_affinity_needs_separate_machines(void **state)
+static void anti_affinity_needs_separate_machines(void **)
 {
-    (void)state;
     struct text shunned = {"a"};
     pool_create("cpu", "10");
     provider.world->spec.anti_affinity = &shunned;
@@ -78,9 +72,8 @@ static void anti_affinity_needs_separate_machines(void **state)
     expect_steady("cpu", 4);
 }
 
-static void limits_add_no_machine(void **state)
+static void limits_add_no_machine(void **)
 {
-    (void)state;
     pool_create("cpu", "10");
     add((struct load){.name = "bounded", .cpu = 500, .max = 2, .ms = LONG_MS, .backlog = 20});
     expect_steady("cpu", 1);
@@ -95,9 +88,8 @@ static void limits_add_no_machine(void **state)
     assert_null(strstr(provider.world->records, "pool_at_max"));
 }
 
-static void a_backlog_beyond_a_quota_is_no_load(void **state)
+static void a_backlog_beyond_a_quota_is_no_load(void **)
 {
-    (void)state;
     pool_create("cpu", "30");
     workload_set(provider.load, "namespace.lab.cpu", "1");
     add((struct load){.name = "lab/a", .cpu = 500, .max = 20, .ms = LONG_MS, .backlog = 20});
@@ -108,9 +100,8 @@ static void a_backlog_beyond_a_quota_is_no_load(void **state)
     expect_records(provider.world, "the load fills 1.00 machines");
 }
 
-static void work_that_fits_other_nodes_holds_no_machine(void **state)
+static void work_that_fits_other_nodes_holds_no_machine(void **)
 {
-    (void)state;
     pool_create("cpu", "10");
     struct load *work = add((struct load){.name = "work", .cpu = 250, .ms = 4000, .backlog = 4});
     expect_steady("cpu", 0);
@@ -122,9 +113,8 @@ static void work_that_fits_other_nodes_holds_no_machine(void **state)
     expect_steady("cpu", 0);
 }
 
-static void a_rolling_update_of_a_full_pool_adds_no_machine(void **state)
+static void a_rolling_update_of_a_full_pool_adds_no_machine(void **)
 {
-    (void)state;
     pool_create("cpu", "10");
     const struct load *api = add((struct load){.name = "api", .cpu = 500, .min = 2});
     expect_steady("cpu", 1);
@@ -133,9 +123,8 @@ static void a_rolling_update_of_a_full_pool_adds_no_machine(void **state)
     assert_int_equal(provider.added, 1);
 }
 
-static void a_revision_that_does_not_start_gets_one_machine(void **state)
+static void a_revision_that_does_not_start_gets_one_machine(void **)
 {
-    (void)state;
     pool_create("cpu", "10");
     struct load *work =
         add((struct load){.name = "work", .cpu = 1000, .broken = true, .backlog = 1});
@@ -145,9 +134,8 @@ static void a_revision_that_does_not_start_gets_one_machine(void **state)
     assert_int_equal(provider.added, 1);
 }
 
-static void parents_that_lend_their_cpu_bring_no_machine(void **state)
+static void parents_that_lend_their_cpu_bring_no_machine(void **)
 {
-    (void)state;
     pool_create("cpu", "1");
     struct load *parent = add((struct load){.name = "parent", .cpu = 500, .ms = LONG_MS});
     for (parent->backlog = 1; parent->backlog <= 8; parent->backlog++) {
@@ -175,9 +163,8 @@ static double load_after_a_while(void)
     return pool_sizing_figures(w->core, w->now, catalog_pool_find(&w->core->catalog, "cpu")).load;
 }
 
-static void a_drain_does_not_turn_a_waiting_parent_into_load(void **state)
+static void a_drain_does_not_turn_a_waiting_parent_into_load(void **)
 {
-    (void)state;
     struct core *c = provider.world->core;
     pool_create("cpu", "3");
     add((struct load){.name = "parent", .cpu = 500, .ms = LONG_MS, .backlog = 1});
@@ -194,9 +181,8 @@ static void a_drain_does_not_turn_a_waiting_parent_into_load(void **state)
     assert_float_equal(load_after_a_while(), 0.5, 0.01);
 }
 
-static void a_drain_does_not_turn_a_replaced_revision_into_load(void **state)
+static void a_drain_does_not_turn_a_replaced_revision_into_load(void **)
 {
-    (void)state;
     struct world *w = provider.world;
     pool_create("cpu", "3");
     add((struct load){.name = "work", .cpu = 500, .ms = LONG_MS, .backlog = 1});
@@ -214,9 +200,8 @@ static void a_drain_does_not_turn_a_replaced_revision_into_load(void **state)
     assert_int_equal(i->node->mode, NODE_MODE_DRAINING);
 }
 
-static void capacity_that_is_left_for_a_callee_is_not_the_parents(void **state)
+static void capacity_that_is_left_for_a_callee_is_not_the_parents(void **)
 {
-    (void)state;
     pool_create("cpu", "10");
     add((struct load){.name = "child", .cpu = 10, .memory = 400});
     provider.world->spec.calls = &(struct text){"child"};
@@ -227,9 +212,8 @@ static void capacity_that_is_left_for_a_callee_is_not_the_parents(void **state)
     assert_int_equal(workload_held(provider.load, parent), 2);
 }
 
-static void recurring_bursts_hold_their_machines_until_they_end(void **state)
+static void recurring_bursts_hold_their_machines_until_they_end(void **)
 {
-    (void)state;
     pool_create("cpu", "10");
     pool_set("cpu", "idle", "auto");
     provider.boot_ms = 20000;
@@ -251,9 +235,8 @@ static void recurring_bursts_hold_their_machines_until_they_end(void **state)
 
 /* ---- Which pool ---- */
 
-static void the_next_pool_takes_what_the_first_cannot(void **state)
+static void the_next_pool_takes_what_the_first_cannot(void **)
 {
-    (void)state;
     pool_create("full", "10");
     pool_create("small", "2");
     pool_create("last", "10");
@@ -266,9 +249,8 @@ static void the_next_pool_takes_what_the_first_cannot(void **state)
     expect_records(provider.world, "it cannot add a machine: add failed (quota");
 }
 
-static void a_function_is_not_told_the_providers_words(void **state)
+static void a_function_is_not_told_the_providers_words(void **)
 {
-    (void)state;
     pool_create("full", "10");
     add((struct load){.name = "work", .cpu = 1000, .ms = LONG_MS, .backlog = 5});
     run(10000);
@@ -276,9 +258,8 @@ static void a_function_is_not_told_the_providers_words(void **state)
     expect_records(provider.world, "cannot add a machine: add failed; see skep why pool/full");
 }
 
-static void labels_choose_the_pool(void **state)
+static void labels_choose_the_pool(void **)
 {
-    (void)state;
     struct pair zone = {.key = "zone", .value = "b"};
     pool_create("a", "10");
     pool_create("b", "10");
@@ -291,9 +272,8 @@ static void labels_choose_the_pool(void **state)
     assert_int_equal(provider.added, 1);
 }
 
-static void a_pool_of_unknown_size_begins_with_one_machine(void **state)
+static void a_pool_of_unknown_size_begins_with_one_machine(void **)
 {
-    (void)state;
     pool_set("cpu", "max", "10");
     add((struct load){.name = "work", .cpu = 1000, .min = 3, .ms = LONG_MS, .backlog = 3});
     while (counts("cpu").serving == 0) {
@@ -305,9 +285,8 @@ static void a_pool_of_unknown_size_begins_with_one_machine(void **state)
 
 /* ---- What users see ---- */
 
-static void a_call_waits_for_the_boot_without_an_alert(void **state)
+static void a_call_waits_for_the_boot_without_an_alert(void **)
 {
-    (void)state;
     pool_create("cpu", "10");
     provider.boot_ms = 100000;
     struct load *api = add((struct load){.name = "api", .cpu = 100});
@@ -365,9 +344,8 @@ static unsigned spares_prepared_for(const char *function)
     return count;
 }
 
-static void a_spare_machine_fetches_the_function_that_the_pool_grew_for(void **state)
+static void a_spare_machine_fetches_the_function_that_the_pool_grew_for(void **)
 {
-    (void)state;
     image_use();
     pool_create("cpu", "10");
     add((struct load){.name = "model", .cpu = 750, .min = 1});
@@ -379,9 +357,8 @@ static void a_spare_machine_fetches_the_function_that_the_pool_grew_for(void **s
     assert_int_equal(spares_prepared_for("later"), 0);
 }
 
-static void a_pool_that_grew_for_no_function_prepares_for_its_last_start(void **state)
+static void a_pool_that_grew_for_no_function_prepares_for_its_last_start(void **)
 {
-    (void)state;
     image_use();
     pool_create("cpu", "10");
     pool_set("cpu", "min", "2");
@@ -391,9 +368,8 @@ static void a_pool_that_grew_for_no_function_prepares_for_its_last_start(void **
     assert_int_equal(spares_prepared_for("model"), 1);
 }
 
-static void a_spare_machine_fetches_one_function_until_it_gets_an_instance(void **state)
+static void a_spare_machine_fetches_one_function_until_it_gets_an_instance(void **)
 {
-    (void)state;
     image_use();
     pool_create("cpu", "10");
     pool_set("cpu", "min", "3");
@@ -410,9 +386,8 @@ static void a_spare_machine_fetches_one_function_until_it_gets_an_instance(void 
     }
 }
 
-static void a_pool_grows_for_an_image_with_a_gpu(void **state)
+static void a_pool_grows_for_an_image_with_a_gpu(void **)
 {
-    (void)state;
     static struct gpu_report gpu = {.uuid = "GPU-1", .model = "H100", .health = GPU_HEALTH_OK};
     static struct gpu_inventory all = {.state = GPU_STATE_OK, .gpus = &gpu, .gpus_count = 1};
     image_use();
@@ -437,9 +412,8 @@ static void expect_few_machines(const char *pool)
     assert_int_equal(waiting->starts, 0);
 }
 
-static void gpus_that_fail_on_each_machine_do_not_fill_the_pool(void **state)
+static void gpus_that_fail_on_each_machine_do_not_fill_the_pool(void **)
 {
-    (void)state;
     static struct gpu_report gpu = {.uuid = "GPU-1", .model = "H100", .health = GPU_HEALTH_FAILED};
     static struct gpu_inventory all = {.state = GPU_STATE_OK, .gpus = &gpu, .gpus_count = 1};
     provider.world->spec.gpu_count = 1;
@@ -449,9 +423,8 @@ static void gpus_that_fail_on_each_machine_do_not_fill_the_pool(void **state)
     expect_few_machines("gpu");
 }
 
-static void cells_that_fail_on_each_machine_do_not_fill_the_pool(void **state)
+static void cells_that_fail_on_each_machine_do_not_fill_the_pool(void **)
 {
-    (void)state;
     static struct gpu_inventory none = {.state = GPU_STATE_NONE};
     provider.offer.gpu = &none;
     provider.offer.no_cells = "no cell starts";
@@ -459,9 +432,8 @@ static void cells_that_fail_on_each_machine_do_not_fill_the_pool(void **state)
     expect_few_machines("cpu");
 }
 
-static void a_node_whose_cells_fail_is_no_capacity(void **state)
+static void a_node_whose_cells_fail_is_no_capacity(void **)
 {
-    (void)state;
     const struct message beat = {
         .type = MESSAGE_HEARTBEAT, .term = WORLD_TERM, .heartbeat.no_cells = "no cell starts"};
     agent_open(provider.world, 1);
@@ -478,9 +450,8 @@ static void a_node_whose_cells_fail_is_no_capacity(void **state)
     expect_records(provider.world, "state=joining");
 }
 
-static void what_no_machine_takes_never_fits(void **state)
+static void what_no_machine_takes_never_fits(void **)
 {
-    (void)state;
     pool_create("cpu", "10");
     add((struct load){.name = "large", .cpu = 1500, .min = 1});
     expect_steady("cpu", 0);
@@ -518,9 +489,8 @@ static void expect_fit(uint32_t cpu_millis, const char *answer)
     expect_records(provider.world, answer);
 }
 
-static void a_plan_learns_where_an_instance_would_fit(void **state)
+static void a_plan_learns_where_an_instance_would_fit(void **)
 {
-    (void)state;
     expect_fit(2000, "fits=never pools= egress_default=");
     pool_create("cpu", "10");
     pool_set("cpu", "cpu", "2");
@@ -542,9 +512,8 @@ static void a_plan_learns_where_an_instance_would_fit(void **state)
     assert_non_null(strstr(provider.world->text, "INVALID"));
 }
 
-static void a_pool_at_its_max_says_so(void **state)
+static void a_pool_at_its_max_says_so(void **)
 {
-    (void)state;
     pool_create("cpu", "1");
     add((struct load){.name = "work", .cpu = 1000, .ms = LONG_MS, .backlog = 3});
     expect_steady("cpu", 1);
@@ -557,9 +526,8 @@ static void a_pool_at_its_max_says_so(void **state)
     assert_non_null(strstr(provider.world->text, "NOT_FOUND"));
 }
 
-static void a_deploy_brings_the_machine_that_takes_its_snapshot(void **state)
+static void a_deploy_brings_the_machine_that_takes_its_snapshot(void **)
 {
-    (void)state;
     pool_create("cpu", "10");
     run(1000);
     provider.world->spec.snapshot = "memory";
@@ -568,9 +536,8 @@ static void a_deploy_brings_the_machine_that_takes_its_snapshot(void **state)
     assert_int_equal(api->starts, 1);
 }
 
-static void a_trial_instance_brings_no_machine(void **state)
+static void a_trial_instance_brings_no_machine(void **)
 {
-    (void)state;
     pool_create("cpu", "10");
     run(1000);
     provider.world->spec.snapshot = "memory";
@@ -581,9 +548,8 @@ static void a_trial_instance_brings_no_machine(void **state)
     assert_int_equal(provider.added, 0);
 }
 
-static void a_census_of_many_functions_takes_several_rounds(void **state)
+static void a_census_of_many_functions_takes_several_rounds(void **)
 {
-    (void)state;
     struct pool_census *census = mem_must(mem_zalloc(1, sizeof *census));
     struct world *w = provider.world;
     pool_create("cpu", "1000");

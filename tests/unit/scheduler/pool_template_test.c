@@ -181,9 +181,8 @@ static const struct load *directory_user_add(void)
     return add((struct load){.name = "work", .cpu = 1000, .ms = LONG_MS, .backlog = 5});
 }
 
-static void size_options_bring_one_machine_for_what_they_cannot_say(void **state)
+static void size_options_bring_one_machine_for_what_they_cannot_say(void **)
 {
-    (void)state;
     pool_create("cpu", "10");
     directory_user_add();
     run(SETTLED_MS);
@@ -214,9 +213,8 @@ static void resume_tries_a_corrected_machine_image(void **state)
     assert_null(memmem(kept.data, kept.size, "scans", strlen("scans")));
 }
 
-static void a_change_of_max_does_not_doubt_the_size(void **state)
+static void a_change_of_max_does_not_doubt_the_size(void **)
 {
-    (void)state;
     pool_set("cpu", "max", "10");
     add((struct load){.name = "large", .cpu = 1500, .min = 1});
     run(8 * (uint64_t)SETTLED_MS);

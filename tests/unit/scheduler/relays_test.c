@@ -6,9 +6,8 @@
 #include <stdarg.h>
 #include <cmocka.h>
 
-static void a_namespace_that_follows_many_logs_leaves_relays_for_others(void **state)
+static void a_namespace_that_follows_many_logs_leaves_relays_for_others(void **)
 {
-    (void)state;
     struct server *s = mem_must(mem_zalloc(1, sizeof *s));
     struct session client = {.handle = 1};
     const struct name shop = {"shop/f"}, shop_other = {"shop/g"}, bank = {"bank/f"};

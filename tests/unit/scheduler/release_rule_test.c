@@ -37,9 +37,8 @@ static struct release_evidence evidence_of(struct sample s, enum release_outcome
     return e;
 }
 
-static void each_state_of_the_instances_has_its_verdict(void **state)
+static void each_state_of_the_instances_has_its_verdict(void **)
 {
-    (void)state;
     static const struct {
         struct release_view view;
         enum release_verdict verdict;
@@ -70,9 +69,8 @@ static void each_state_of_the_instances_has_its_verdict(void **state)
     }
 }
 
-static void each_sample_of_failures_has_its_verdict(void **state)
+static void each_sample_of_failures_has_its_verdict(void **)
 {
-    (void)state;
     static const struct {
         struct release_view view;
         struct sample sample;
@@ -138,9 +136,8 @@ static void each_sample_of_failures_has_its_verdict(void **state)
     }
 }
 
-static void without_a_success_only_what_the_old_revision_does_too_is_promoted(void **state)
+static void without_a_success_only_what_the_old_revision_does_too_is_promoted(void **)
 {
-    (void)state;
     for (enum release_outcome bad = RELEASE_REJECTION; bad <= RELEASE_UNFINISHED; bad++) {
         struct release_evidence e = evidence_of((struct sample){2, 2, 0, 0}, bad);
         const struct release_view v = {LAST, .evidence = &e, .tests = 1, .step_ms = 720000};
@@ -150,9 +147,8 @@ static void without_a_success_only_what_the_old_revision_does_too_is_promoted(vo
     }
 }
 
-static void evidence_adds_up_over_the_steps(void **state)
+static void evidence_adds_up_over_the_steps(void **)
 {
-    (void)state;
     struct release_evidence e = evidence_of((struct sample){50, 2, 450, 0}, RELEASE_FAILURE);
     release_evidence_step(&e);
     sample_add(&e, (struct sample){200, 7, 200, 0}, RELEASE_FAILURE);
@@ -161,9 +157,8 @@ static void evidence_adds_up_over_the_steps(void **state)
     assert_false(release_rule_is_worse(&e, 1));
 }
 
-static void an_outage_in_a_step_with_a_large_share_is_not_the_fault_of_the_canary(void **state)
+static void an_outage_in_a_step_with_a_large_share_is_not_the_fault_of_the_canary(void **)
 {
-    (void)state;
     struct release_evidence e = evidence_of((struct sample){500, 0, 4500, 0}, RELEASE_FAILURE);
     release_evidence_step(&e);
     sample_add(&e, (struct sample){900, 810, 100, 90}, RELEASE_FAILURE);
@@ -171,9 +166,8 @@ static void an_outage_in_a_step_with_a_large_share_is_not_the_fault_of_the_canar
     assert_int_equal(release_rule_next(&v), RELEASE_GO_DONE);
 }
 
-static void a_revision_that_fails_every_25th_call_does_not_leave_the_first_step(void **state)
+static void a_revision_that_fails_every_25th_call_does_not_leave_the_first_step(void **)
 {
-    (void)state;
     struct release_evidence e = {};
     struct release_view v = {FIRST, .evidence = &e, .tests = 1};
     for (uint32_t n = 1; release_rule_next(&v) < RELEASE_GO_STEP; n++) {
@@ -184,18 +178,16 @@ static void a_revision_that_fails_every_25th_call_does_not_leave_the_first_step(
     assert_int_equal(e.total.canary.failures, 4);
 }
 
-static void a_revision_may_turn_failures_into_rejections(void **state)
+static void a_revision_may_turn_failures_into_rejections(void **)
 {
-    (void)state;
     struct release_evidence e = evidence_of((struct sample){200, 50, 0, 0}, RELEASE_REJECTION);
     sample_add(&e, (struct sample){0, 0, 200, 50}, RELEASE_FAILURE);
     const struct release_view v = {LAST, .evidence = &e, .tests = 1, .step_ms = 5000};
     assert_int_equal(release_rule_next(&v), RELEASE_GO_DONE);
 }
 
-static void one_failed_batch_is_one_failure(void **state)
+static void one_failed_batch_is_one_failure(void **)
 {
-    (void)state;
     struct release_evidence e = evidence_of((struct sample){201, 1, 600, 0}, RELEASE_FAILURE);
     for (int k = 0; k < 31; k++) {
         release_evidence_repeat(&e);
@@ -204,9 +196,8 @@ static void one_failed_batch_is_one_failure(void **state)
     assert_int_equal(release_rule_next(&v), RELEASE_GO_DONE);
 }
 
-static void a_revision_whose_batches_all_fail_costs_ten_requests(void **state)
+static void a_revision_whose_batches_all_fail_costs_ten_requests(void **)
 {
-    (void)state;
     struct release_evidence e = {};
     uint64_t cost = 0;
     while (!release_rule_is_worse(&e, 1)) {
@@ -222,9 +213,8 @@ static void a_revision_whose_batches_all_fail_costs_ten_requests(void **state)
     assert_int_equal(release_rule_window(&e), 0);
 }
 
-static void the_window_grows_with_normal_results_and_shrinks_with_others(void **state)
+static void the_window_grows_with_normal_results_and_shrinks_with_others(void **)
 {
-    (void)state;
     static const struct {
         struct sample sample;
         enum release_outcome bad;
@@ -247,9 +237,8 @@ static void the_window_grows_with_normal_results_and_shrinks_with_others(void **
     }
 }
 
-static void the_reason_names_the_outcome_that_differs(void **state)
+static void the_reason_names_the_outcome_that_differs(void **)
 {
-    (void)state;
     static const char *const reasons[] = {[RELEASE_FAILURE] = "3 of 3 invocations failed",
                                           [RELEASE_REJECTION] =
                                               "3 of 3 responses had an HTTP status 4xx",
@@ -264,9 +253,8 @@ static void the_reason_names_the_outcome_that_differs(void **state)
     }
 }
 
-static void each_wait_is_told_with_its_bound(void **state)
+static void each_wait_is_told_with_its_bound(void **)
 {
-    (void)state;
     static const struct {
         struct release_view view;
         struct sample sample;
@@ -484,9 +472,8 @@ static struct scenario scenario_of(struct scenario plan, struct mix old, struct 
     return plan;
 }
 
-static void at_most_one_percent_of_equal_revisions_are_rolled_back(void **state)
+static void at_most_one_percent_of_equal_revisions_are_rolled_back(void **)
 {
-    (void)state;
     static const struct mix mixes[] = {
         {1, 0, 0}, {10, 0, 0}, {50, 0, 0}, {200, 0, 0}, {10, 500, 0}};
     for (size_t p = 0; p < COUNT_OF(plans); p++) {
@@ -497,9 +484,8 @@ static void at_most_one_percent_of_equal_revisions_are_rolled_back(void **state)
     }
 }
 
-static void eight_functions_together_are_not_rolled_back_more_often(void **state)
+static void eight_functions_together_are_not_rolled_back_more_often(void **)
 {
-    (void)state;
     for (size_t p = 0; p < 2; p++) {
         const struct mix mix = {50, 100, 0};
         struct scenario s = scenario_of(plans[p], mix, mix);
@@ -508,9 +494,8 @@ static void eight_functions_together_are_not_rolled_back_more_often(void **state
     }
 }
 
-static void at_most_five_percent_of_revisions_that_fail_a_tenth_are_promoted(void **state)
+static void at_most_five_percent_of_revisions_that_fail_a_tenth_are_promoted(void **)
 {
-    (void)state;
     for (size_t p = 0; p < COUNT_OF(plans); p++) {
         for (uint32_t old = 0; old <= 10; old += 10) {
             const struct scenario s =
@@ -520,16 +505,14 @@ static void at_most_five_percent_of_revisions_that_fail_a_tenth_are_promoted(voi
     }
 }
 
-static void most_revisions_that_fail_two_percent_are_rolled_back(void **state)
+static void most_revisions_that_fail_two_percent_are_rolled_back(void **)
 {
-    (void)state;
     const struct scenario s = scenario_of(plans[1], (struct mix){}, (struct mix){20, 0, 0});
     assert_in_range(releases_play(s, RELEASES).back, RELEASES * 80 / 100, RELEASES);
 }
 
-static void a_clean_release_is_quick(void **state)
+static void a_clean_release_is_quick(void **)
 {
-    (void)state;
     static const struct {
         struct scenario s;
         uint32_t seconds;
@@ -545,9 +528,8 @@ static void a_clean_release_is_quick(void **state)
     }
 }
 
-static void a_revision_without_a_good_response_costs_at_most_ten_requests(void **state)
+static void a_revision_without_a_good_response_costs_at_most_ten_requests(void **)
 {
-    (void)state;
     static const struct mix broken[] = {{1000, 0, 0}, {0, 1000, 0}, {0, 0, 1000}, {500, 500, 0}};
     static const struct scenario loads[] = {
         {.gap_ms = 3, .steps = {100, 500}, .last_ms = {0, 6000, 6000, 6000}},
@@ -571,9 +553,8 @@ static void a_revision_without_a_good_response_costs_at_most_ten_requests(void *
     }
 }
 
-static void long_streams_and_slow_successes_pass_if_both_sides_have_them(void **state)
+static void long_streams_and_slow_successes_pass_if_both_sides_have_them(void **)
 {
-    (void)state;
     static const struct scenario loads[] = {
         {.old = {0, 1000, 0}},
         {.old = {0, 0, 1000}, .last_ms = {0, 0, 0, 60000}},

@@ -261,9 +261,8 @@ static void responses_with_5xx_count_as_failures(void **state)
     kit_expect_status(k, "error=HTTP status 503");
 }
 
-static void the_status_of_a_response_is_found(void **state)
+static void the_status_of_a_response_is_found(void **)
 {
-    (void)state;
     static const struct {
         const char *text;
         uint32_t status;

@@ -55,9 +55,8 @@ static int two_nodes(void **state)
     return 0;
 }
 
-static void others_stay_off_whatever_their_manifest_says(void **state)
+static void others_stay_off_whatever_their_manifest_says(void **)
 {
-    (void)state;
     set("namespace.ml.nodes", "own0", "OK ml has 1 node\n");
     busy("web/many", 20);
     provider.world->spec.require = &team_ml;
@@ -74,9 +73,8 @@ static void others_stay_off_whatever_their_manifest_says(void **state)
     assert_int_equal(on("own0", "web"), 4);
 }
 
-static void a_namespace_fills_its_own_nodes_first(void **state)
+static void a_namespace_fills_its_own_nodes_first(void **)
 {
-    (void)state;
     set("namespace.ml.nodes", "own0", "OK");
     add((struct load){.name = "ml/f", .cpu = 250, .memory = 250, .min = 5});
     run(5000);
@@ -84,9 +82,8 @@ static void a_namespace_fills_its_own_nodes_first(void **state)
     assert_int_equal(on("n1", "ml"), 1);
 }
 
-static void a_confined_namespace_leaves_the_common_nodes(void **state)
+static void a_confined_namespace_leaves_the_common_nodes(void **)
 {
-    (void)state;
     set("namespace.ml.nodes", "own0", "OK");
     busy("ml/f", 20);
     run(5000);
@@ -101,9 +98,8 @@ static void a_confined_namespace_leaves_the_common_nodes(void **state)
     assert_int_equal(on("own0", "ml") + on("n1", "ml"), 0);
 }
 
-static void instances_of_others_move_away(void **state)
+static void instances_of_others_move_away(void **)
 {
-    (void)state;
     add((struct load){.name = "web/f", .cpu = 250, .memory = 250, .min = 4});
     run(5000);
     set("namespace.ml.nodes", "own0", "; 2 instances of other namespaces will leave\n");
@@ -114,9 +110,8 @@ static void instances_of_others_move_away(void **state)
     assert_int_equal(on("n1", "web"), 4);
 }
 
-static void reserved_nodes_cost_no_share_of_the_common_nodes(void **state)
+static void reserved_nodes_cost_no_share_of_the_common_nodes(void **)
 {
-    (void)state;
     busy("ml/f", 40);
     run(5000);
     set("namespace.ml.nodes", "own0", "OK");
@@ -131,9 +126,8 @@ static void reserved_nodes_cost_no_share_of_the_common_nodes(void **state)
     assert_int_equal(workload_held(provider.load, web), 4);
 }
 
-static void functions_share_their_namespaces_nodes_evenly(void **state)
+static void functions_share_their_namespaces_nodes_evenly(void **)
 {
-    (void)state;
     set("namespace.ml.nodes", "own0", "OK");
     set("namespace.ml.confined", "yes", "OK");
     const struct load *common = busy("web/f", 40), *first = busy("ml/f", 40);
@@ -145,9 +139,8 @@ static void functions_share_their_namespaces_nodes_evenly(void **state)
     assert_int_equal(common->starts, 4);
 }
 
-static void work_on_reserved_nodes_hides_no_alert(void **state)
+static void work_on_reserved_nodes_hides_no_alert(void **)
 {
-    (void)state;
     set("namespace.ml.nodes", "own0", "OK");
     add((struct load){.name = "ml/model", .cpu = 10, .memory = 1000, .min = 1});
     add((struct load){.name = "web/model", .cpu = 10, .memory = 900, .min = 1});
@@ -158,9 +151,8 @@ static void work_on_reserved_nodes_hides_no_alert(void **state)
     expect_records(provider.world, "minimums_block/ml/f");
 }
 
-static void only_an_operators_label_reserves(void **state)
+static void only_an_operators_label_reserves(void **)
 {
-    (void)state;
     set("namespace.ml.nodes", "team=ml", "team=ml matches nothing yet (labels in agent.yaml");
     assert_string_equal(owner("own0"), "");
     admin("node.label", "n1", &team_ml, 1);
@@ -168,9 +160,8 @@ static void only_an_operators_label_reserves(void **state)
     assert_string_equal(owner("own0"), "");
 }
 
-static void a_node_has_one_namespace(void **state)
+static void a_node_has_one_namespace(void **)
 {
-    (void)state;
     admin("node.label", "n1", &team_ml, 1);
     set("namespace.ml.nodes", "team=ml, own0", "2 nodes; warning: all nodes are reserved\n");
     set("namespace.web.nodes", "own0", "CONFLICT own0 is reserved already");
@@ -179,9 +170,8 @@ static void a_node_has_one_namespace(void **state)
     set("namespace.wbe.nodes", "n7", "NOT_FOUND no namespace is named wbe");
 }
 
-static void force_moves_a_node_in_one_step(void **state)
+static void force_moves_a_node_in_one_step(void **)
 {
-    (void)state;
     struct pair args[] = {{.key = "value", .value = "own0"}, {.key = "force", .value = "yes"}};
     set("namespace.ml.nodes", "n1, own0, n7", "OK");
     admin("setting.set", "namespace.web.nodes", args, 2);
@@ -192,9 +182,8 @@ static void force_moves_a_node_in_one_step(void **state)
     assert_null(catalog_setting_find(catalog(), "namespace.web.nodes", NULL));
 }
 
-static void a_node_can_be_reserved_before_it_joins(void **state)
+static void a_node_can_be_reserved_before_it_joins(void **)
 {
-    (void)state;
     set("namespace.ml.nodes", "own1", "warning: own1 matches nothing yet\n");
     const struct load *web = busy("web/f", 40);
     run(5000);
@@ -203,9 +192,8 @@ static void a_node_can_be_reserved_before_it_joins(void **state)
     assert_int_equal(web->starts, 8);
 }
 
-static void a_reserved_pool_grows_only_for_its_namespace(void **state)
+static void a_reserved_pool_grows_only_for_its_namespace(void **)
 {
-    (void)state;
     pool_create("gpu", "5");
     set("namespace.ml.nodes", "pool/gpu", "OK ml has 0 nodes and 1 pool\n");
     set("namespace.ml.confined", "yes", "OK");
@@ -220,9 +208,8 @@ static void a_reserved_pool_grows_only_for_its_namespace(void **state)
     assert_int_equal(web->starts, 8);
 }
 
-static void a_common_pool_ignores_what_is_reserved_or_confined(void **state)
+static void a_common_pool_ignores_what_is_reserved_or_confined(void **)
 {
-    (void)state;
     pool_create("cpu", "5");
     set("namespace.ml.nodes", "own0", "OK");
     set("namespace.ml.confined", "yes", "OK");
@@ -232,9 +219,8 @@ static void a_common_pool_ignores_what_is_reserved_or_confined(void **state)
     expect_steady("cpu", 1);
 }
 
-static void a_builder_is_sized_for_a_node_that_it_may_use(void **state)
+static void a_builder_is_sized_for_a_node_that_it_may_use(void **)
 {
-    (void)state;
     struct world *w = provider.world;
     node_add();
     provider.offer.egress = true;
@@ -246,9 +232,8 @@ static void a_builder_is_sized_for_a_node_that_it_may_use(void **state)
         builder_sizes_choose(w->core, w->now, &(struct function_spec){.name = "web/b"}).egress);
 }
 
-static void snapshots_of_others_are_deleted(void **state)
+static void snapshots_of_others_are_deleted(void **)
 {
-    (void)state;
     struct world *w = provider.world;
     struct snapshot_report s = {.function = "f",
                                 .revision = world_revision(1),
@@ -263,9 +248,8 @@ static void snapshots_of_others_are_deleted(void **state)
     set("namespace.ml.nodes", "n1", "a1 snapshot_order 0 delete r1\n");
 }
 
-static void a_reservation_ends_with_its_namespace(void **state)
+static void a_reservation_ends_with_its_namespace(void **)
 {
-    (void)state;
     set("namespace.ml.nodes", "own0", "OK");
     set("namespace.ml.confined", "yes", "OK");
     apply((struct command){.type = COMMAND_NAMESPACE_END, .command_namespace_end.name = "ml"});

@@ -70,9 +70,8 @@ static void crash_at_first_request(unsigned times)
     }
 }
 
-static void the_third_crash_quarantines(void **state)
+static void the_third_crash_quarantines(void **)
 {
-    (void)state;
     deploy();
     crash_at_first_request(RESTORE_FAILURES_MAX - 1);
     assert_false(said(QUARANTINE));
@@ -82,9 +81,8 @@ static void the_third_crash_quarantines(void **state)
     expect_records(w, "cold starts replace the memory snapshot");
 }
 
-static void an_instance_that_only_fails_gets_no_fourth_request(void **state)
+static void an_instance_that_only_fails_gets_no_fourth_request(void **)
 {
-    (void)state;
     deploy();
     (void)finish(send_to_new("standby"), STATUS_FAILED);
     (void)finish(send_get(), STATUS_FAILED);
@@ -95,9 +93,8 @@ static void an_instance_that_only_fails_gets_no_fourth_request(void **state)
     assert_true(said("stop i1"));
 }
 
-static void a_crash_after_one_response_counts(void **state)
+static void a_crash_after_one_response_counts(void **)
 {
-    (void)state;
     deploy();
     for (unsigned k = 0; k < RESTORE_FAILURES_MAX; k++) {
         (void)finish(send_to_new("restored"), STATUS_OK);
@@ -116,9 +113,8 @@ static void burst_send(struct attempt *burst[BURST])
     event_send(++newest, INSTANCE_READY, "restored", STATUS_OK);
 }
 
-static void a_burst_loses_only_three_requests(void **state)
+static void a_burst_loses_only_three_requests(void **)
 {
-    (void)state;
     deploy();
     struct attempt *burst[BURST];
     burst_send(burst);
@@ -131,9 +127,8 @@ static void a_burst_loses_only_three_requests(void **state)
     assert_int_equal(function()->queued, BURST - RESTORE_FAILURES_MAX);
 }
 
-static void a_proven_snapshot_needs_no_probation(void **state)
+static void a_proven_snapshot_needs_no_probation(void **)
 {
-    (void)state;
     deploy();
     struct attempt *burst[BURST];
     burst_send(burst);
@@ -149,9 +144,8 @@ static void a_proven_snapshot_needs_no_probation(void **state)
     assert_int_equal(function()->slots, BURST);
 }
 
-static void a_slow_request_ends_the_probation_and_starts_no_instance(void **state)
+static void a_slow_request_ends_the_probation_and_starts_no_instance(void **)
 {
-    (void)state;
     deploy_at_most(2);
     struct attempt *burst[BURST];
     burst_send(burst);
@@ -162,9 +156,8 @@ static void a_slow_request_ends_the_probation_and_starts_no_instance(void **stat
     assert_int_equal(function()->instances_count, 1);
 }
 
-static void a_failed_response_that_stays_open_ends_the_probation(void **state)
+static void a_failed_response_that_stays_open_ends_the_probation(void **)
 {
-    (void)state;
     deploy();
     struct attempt *burst[BURST];
     burst_send(burst);
@@ -173,9 +166,8 @@ static void a_failed_response_that_stays_open_ends_the_probation(void **state)
     assert_int_equal(function()->slots, BURST);
 }
 
-static void concurrent_requests_that_fail_need_only_one_crash(void **state)
+static void concurrent_requests_that_fail_need_only_one_crash(void **)
 {
-    (void)state;
     deploy();
     struct attempt *running[RESTORE_FAILURES_MAX] = {send_to_new("restored")};
     world_run(w, 2 * RESTORE_PROBATION_MS);
@@ -188,9 +180,8 @@ static void concurrent_requests_that_fail_need_only_one_crash(void **state)
     assert_true(said(QUARANTINE));
 }
 
-static void responses_that_began_together_prove_nothing(void **state)
+static void responses_that_began_together_prove_nothing(void **)
 {
-    (void)state;
     deploy();
     for (unsigned k = 0; k < RESTORE_FAILURES_MAX; k++) {
         struct attempt *first = send_to_new("restored");
@@ -205,9 +196,8 @@ static void responses_that_began_together_prove_nothing(void **state)
     assert_true(said(QUARANTINE));
 }
 
-static void the_crash_of_a_long_idle_instance_does_not_count(void **state)
+static void the_crash_of_a_long_idle_instance_does_not_count(void **)
 {
-    (void)state;
     w->spec.idle_ms = 2 * RESTORE_IDLE_MS;
     deploy();
     crash_at_first_request(RESTORE_FAILURES_MAX - 1);
@@ -218,9 +208,8 @@ static void the_crash_of_a_long_idle_instance_does_not_count(void **state)
     assert_false(said(QUARANTINE));
 }
 
-static void a_new_leader_judges_the_instance_that_it_adopts(void **state)
+static void a_new_leader_judges_the_instance_that_it_adopts(void **)
 {
-    (void)state;
     deploy();
     (void)finish(send_to_new("restored"), STATUS_FAILED);
     world_follow(w, "");
@@ -237,9 +226,8 @@ static void a_new_leader_judges_the_instance_that_it_adopts(void **state)
     assert_true(said(QUARANTINE));
 }
 
-static void an_instance_that_works_ends_the_count(void **state)
+static void an_instance_that_works_ends_the_count(void **)
 {
-    (void)state;
     deploy();
     crash_at_first_request(RESTORE_FAILURES_MAX - 1);
     (void)finish(send_to_new("restored"), STATUS_OK);
@@ -252,9 +240,8 @@ static void an_instance_that_works_ends_the_count(void **state)
     assert_false(said(QUARANTINE));
 }
 
-static void one_failure_quarantines_the_next_snapshot(void **state)
+static void one_failure_quarantines_the_next_snapshot(void **)
 {
-    (void)state;
     deploy();
     crash_at_first_request(RESTORE_FAILURES_MAX);
     (void)finish(send_to_new("cold"), STATUS_OK);
@@ -264,9 +251,8 @@ static void one_failure_quarantines_the_next_snapshot(void **state)
     assert_true(said(QUARANTINE));
 }
 
-static void cold_instances_that_fail_too_excuse_the_snapshot_for_a_while(void **state)
+static void cold_instances_that_fail_too_excuse_the_snapshot_for_a_while(void **)
 {
-    (void)state;
     deploy();
     crash_at_first_request(RESTORE_FAILURES_MAX);
     for (unsigned k = 0; k < RESTORE_FAILURES_MAX; k++) {
@@ -301,9 +287,8 @@ static void bad_inputs_send(void)
     newest_end(STATUS_OK);
 }
 
-static void bad_inputs_cause_no_loop_of_new_snapshots(void **state)
+static void bad_inputs_cause_no_loop_of_new_snapshots(void **)
 {
-    (void)state;
     deploy();
     bad_inputs_send();
     assert_true(said(RENEW));
@@ -313,9 +298,8 @@ static void bad_inputs_cause_no_loop_of_new_snapshots(void **state)
     assert_false(said(RENEW));
 }
 
-static void the_alert_is_for_faults_and_does_not_quote_the_function(void **state)
+static void the_alert_is_for_faults_and_does_not_quote_the_function(void **)
 {
-    (void)state;
     deploy();
     snapshot_report(SNAPSHOT_QUARANTINED, true, "its runner could not resume: private words");
     user_query(w, 9, "alerts", "");

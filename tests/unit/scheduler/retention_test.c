@@ -60,9 +60,8 @@ static void fails_at(struct world *w, uint64_t time_ms, struct id128 id)
     apply_at(w, time_ms, c, STATUS_OK);
 }
 
-static void the_setting_has_bounds(void **state)
+static void the_setting_has_bounds(void **)
 {
-    (void)state;
     struct errmsg msg = {.text = ""};
     assert_int_equal(setting_check(RETENTION_SETTING, "10s", NULL).code, STATUS_OK);
     assert_int_equal(setting_check(RETENTION_SETTING, "7d", NULL).code, STATUS_OK);
@@ -201,10 +200,8 @@ static void a_restore_that_was_left_is_given_up(void **state)
 
 /* ---- Markers ---- */
 
-static void on_marker(void *data, struct status s, const char *message, uint64_t index)
+static void on_marker(void *data, struct status s, const char *, uint64_t)
 {
-    (void)message;
-    (void)index;
     *(enum status_code *)data = s.code;
 }
 
@@ -259,9 +256,8 @@ static void no_user_spawns_a_marker(void **state)
     assert_int_equal(jobs(w)->markers_count, 0);
 }
 
-static void count_payload(void *data, const struct digest *payload)
+static void count_payload(void *data, const struct digest *)
 {
-    (void)payload;
     ++*(unsigned *)data;
 }
 
@@ -352,9 +348,8 @@ static void expect_rows(const struct survey *s, const char *wanted)
     arena_close(&t.arena);
 }
 
-static void a_survey_judges_each_report_once(void **state)
+static void a_survey_judges_each_report_once(void **)
 {
-    (void)state;
     struct survey s = {.time_ms = 1};
     for (const char *peer = "a\0b\0c\0d\0e\0"; *peer != '\0'; peer += 2) {
         survey_expect(&s, peer, NULL);
@@ -375,9 +370,8 @@ static void a_survey_judges_each_report_once(void **state)
     survey_close(&s);
 }
 
-static void many_who_are_away_hide_no_finding(void **state)
+static void many_who_are_away_hide_no_finding(void **)
 {
-    (void)state;
     struct survey s = {.time_ms = 1};
     struct table t = {.count = 0};
     for (int i = 0; i <= SURVEY_ROWS_MAX; i++) {

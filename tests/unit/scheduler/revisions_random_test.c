@@ -482,9 +482,8 @@ static void step(struct run *r)
     steps[chosen].run(r);
 }
 
-static void only_the_right_revision_answers(void **state)
+static void only_the_right_revision_answers(void **)
 {
-    (void)state;
     const char *text = getenv("SKEP_NEW_SEED");
     uint64_t first = text == NULL ? 0 : strtoull(text, NULL, 10) * RUNS;
     for (uint64_t n = 0; n < RUNS; n++) {

@@ -245,10 +245,8 @@ static struct {
     struct id128 invocation;
 } grants;
 
-static void grant_note(void *data, uint64_t peer, const struct message *m)
+static void grant_note(void *, uint64_t, const struct message *m)
 {
-    (void)data;
-    (void)peer;
     if (m->type == MESSAGE_SLOT_GRANT) {
         grants.count++;
         grants.invocation = m->slot_grant.invoke->invocation;

@@ -53,11 +53,9 @@ static void expect(struct bench *b, const char *words)
     b->text[0] = '\0';
 }
 
-static bool env_send(void *data, uint64_t link, const char *function, const struct message *m)
+static bool env_send(void *data, uint64_t, const char *, const struct message *m)
 {
     struct bench *b = data;
-    (void)link;
-    (void)function;
     if (m->type == MESSAGE_REPLY && m->request == ROUTINE_BEAT) {
         return true;
     }
@@ -75,39 +73,32 @@ static bool env_send(void *data, uint64_t link, const char *function, const stru
     return true;
 }
 
-static bool env_is_queued(void *data, uint64_t link)
+static bool env_is_queued(void *, uint64_t)
 {
-    (void)data;
-    (void)link;
     return false;
 }
 
-static void env_ask(void *data, void *owner, const struct call *call)
+static void env_ask(void *data, void *, const struct call *call)
 {
-    (void)owner;
     assert_int_equal(call->payload.size, 0);
     note(data, "ask");
 }
 
-static void env_withdraw(void *data, void *owner)
+static void env_withdraw(void *data, void *)
 {
-    (void)owner;
     note(data, "withdraw");
 }
 
-static void env_relay(void *data, void *owner, const struct call *call, unsigned retries)
+static void env_relay(void *data, void *, const struct call *call, unsigned)
 {
-    (void)owner;
-    (void)retries;
     assert_false(id_is_zero(call->claims));
     ((struct bench *)data)->call = NULL;
     note(data, "relay");
 }
 
-static void env_deliver(void *data, void *owner, const struct message *m)
+static void env_deliver(void *data, void *, const struct message *m)
 {
     struct bench *b = data;
-    (void)owner;
     b->call = m->type == MESSAGE_CALL_REPLY ? NULL : b->call;
     note(b, m->type == MESSAGE_CALL_REPLY ? status_name(status_from_wire(m->call_reply.code))
                                           : "delivered");

@@ -27,10 +27,8 @@ static struct {
     uint32_t reply_code;
 } seen;
 
-static void on_send(void *data, uint64_t peer, const struct message *m)
+static void on_send(void *, uint64_t, const struct message *m)
 {
-    (void)data;
-    (void)peer;
     seen.invokes += m->type == MESSAGE_INVOKE;
     seen.code = m->type == MESSAGE_CALL_REPLY ? m->call_reply.code : seen.code;
     seen.reply_code = m->type == MESSAGE_REPLY ? m->reply.code : seen.reply_code;
@@ -173,18 +171,16 @@ static void a_tunnel_ends_with_its_sandbox(void **state)
     assert_int_equal(exchanged(w, label), STATUS_DENIED);
 }
 
-static void a_mask_hides_the_secret_in_either_case(void **state)
+static void a_mask_hides_the_secret_in_either_case(void **)
 {
-    (void)state;
     char host[] = "65535-V-01J8ZK3V7Q9W5X2M4N6P8R0T1A-ABABABABABABABABABABABABABAB.boxes.test:443";
     sandbox_tunnel_mask(host);
     assert_string_equal(
         host, "65535-V-01J8ZK3V7Q9W5X2M4N6P8R0T1A-****************************.boxes.test:443");
 }
 
-static void ports_are_distinct_numbers_up_to_a_limit(void **state)
+static void ports_are_distinct_numbers_up_to_a_limit(void **)
 {
-    (void)state;
     static const char *const wrong[] = {"0", "65536", "080", "80,", ",80", "80,80", "80 ", "-1"};
     struct sandbox_ports ports;
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {

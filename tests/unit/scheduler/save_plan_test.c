@@ -159,9 +159,8 @@ static void a_save_keeps_the_package_layers_that_came_with_its_root(void **state
     arena_close(&plan.arena);
 }
 
-static void stacks_stay_shallow_without_copying_a_large_layer(void **state)
+static void stacks_stay_shallow_without_copying_a_large_layer(void **)
 {
-    (void)state;
     for (int saved = 0; saved < 2; saved++) {
         struct catalog_image images[SAVE_STACK_MAX] = {[1].spec.bytes = 1000 * MIB},
                              *stack[SAVE_STACK_MAX];

@@ -62,9 +62,8 @@ static size_t bytes_held(const struct series *s)
     return bytes;
 }
 
-static void a_busy_week_adds_up_in_every_tier_within_12_kib(void **state)
+static void a_busy_week_adds_up_in_every_tier_within_12_kib(void **)
 {
-    (void)state;
     struct series s = {};
     struct series_step step = {.values = {[SERIES_CALLS] = 500,
                                           [SERIES_FAILURES] = 1,
@@ -94,9 +93,8 @@ static void a_busy_week_adds_up_in_every_tier_within_12_kib(void **state)
     series_close(&s);
 }
 
-static void rare_steps_are_counted_once_however_far_apart(void **state)
+static void rare_steps_are_counted_once_however_far_apart(void **)
 {
-    (void)state;
     struct series s = {};
     uint64_t number = FIRST, all = 0;
     for (uint64_t gap = 1; number + gap < FIRST + WEEK_STEPS; gap += gap / 2 + 1) {
@@ -114,9 +112,8 @@ static void rare_steps_are_counted_once_however_far_apart(void **state)
     series_close(&s);
 }
 
-static void a_longer_step_has_the_median_of_most_calls(void **state)
+static void a_longer_step_has_the_median_of_most_calls(void **)
 {
-    (void)state;
     struct series s = {};
     put_calls(&s, FIRST, 1, 2000000);
     put_calls(&s, FIRST + 1, 50, 5);
@@ -131,9 +128,8 @@ static int by_size(const void *a, const void *b)
 }
 
 /* One call in each step, from 1 ms to 19 hours, so that each is the p99 of its step. */
-static void the_percentiles_of_every_tier_are_those_of_its_calls(void **state)
+static void the_percentiles_of_every_tier_are_those_of_its_calls(void **)
 {
-    (void)state;
     static uint64_t all_us[WEEK_STEPS];
     struct series s = {};
     uint64_t random = 1;
@@ -159,9 +155,8 @@ static void the_percentiles_of_every_tier_are_those_of_its_calls(void **state)
     series_close(&s);
 }
 
-static void a_step_of_version_20_keeps_its_percentiles_and_its_bytes(void **state)
+static void a_step_of_version_20_keeps_its_percentiles_and_its_bytes(void **)
 {
-    (void)state;
     /* 7 calls, with a median of 4352 us and a p99 of 102400 us. */
     const struct bytes stored = bytes_of("\x01\x81\x03\x07\x80\x22\x80\xa0\x06", 9);
     struct series_step step;
@@ -173,9 +168,8 @@ static void a_step_of_version_20_keeps_its_percentiles_and_its_bytes(void **stat
     assert_memory_equal(encoded, stored.data, stored.size);
 }
 
-static void buckets_keep_their_bytes_and_their_bounds(void **state)
+static void buckets_keep_their_bytes_and_their_bounds(void **)
 {
-    (void)state;
     struct series_step step = {.number = 1};
     uint8_t encoded[SERIES_STEP_BYTES_MAX];
     usage_spread_add(&step.durations[SERIES_OF_CALLS], 5, 2);
@@ -190,9 +184,8 @@ static void buckets_keep_their_bytes_and_their_bounds(void **state)
     assert_false(series_step_decode(bytes_of(beyond_it, 8), &step));
 }
 
-static void the_parts_of_a_step_add_up(void **state)
+static void the_parts_of_a_step_add_up(void **)
 {
-    (void)state;
     struct series s = {};
     for (uint64_t number = FIRST; number < FIRST + 12; number++) {
         put_calls(&s, number, 1, 5);
@@ -204,9 +197,8 @@ static void the_parts_of_a_step_add_up(void **state)
     series_close(&s);
 }
 
-static void an_old_step_is_ignored_unless_the_clock_was_wrong(void **state)
+static void an_old_step_is_ignored_unless_the_clock_was_wrong(void **)
 {
-    (void)state;
     struct series s = {};
     put_calls(&s, FIRST, 1, 0);
     put_calls(&s, FIRST - 1, 2, 0);
@@ -219,9 +211,8 @@ static void an_old_step_is_ignored_unless_the_clock_was_wrong(void **state)
     series_close(&s);
 }
 
-static void a_step_keeps_its_bytes_and_skips_unknown_values(void **state)
+static void a_step_keeps_its_bytes_and_skips_unknown_values(void **)
 {
-    (void)state;
     struct series_step step = {.number = 300,
                                .values = {[SERIES_CALLS] = 7, [SERIES_SEEN] = 10000000}};
     uint8_t encoded[SERIES_STEP_BYTES_MAX];
@@ -232,9 +223,8 @@ static void a_step_keeps_its_bytes_and_skips_unknown_values(void **state)
     assert_false(series_step_decode(bytes_of(encoded, 7), &step));
 }
 
-static void a_failed_copy_leaves_the_series_unchanged(void **state)
+static void a_failed_copy_leaves_the_series_unchanged(void **)
 {
-    (void)state;
     struct series from = {}, to = {};
     struct buffer encoded = {};
     put_calls(&from, FIRST, 1, 0);

@@ -62,9 +62,8 @@ static void leave(const struct attempt *a)
 
 /* ---- Probes ---- */
 
-static void a_failing_probe_takes_the_work_away_and_replaces_the_instance(void **state)
+static void a_failing_probe_takes_the_work_away_and_replaces_the_instance(void **)
 {
-    (void)state;
     serve_watched(2);
     probe_report(1, 503);
     assert_true(said("start i3"));
@@ -81,9 +80,8 @@ static void a_failing_probe_takes_the_work_away_and_replaces_the_instance(void *
     assert_false(has_alert());
 }
 
-static void only_a_probe_acquits_an_instance_that_fails_its_probe(void **state)
+static void only_a_probe_acquits_an_instance_that_fails_its_probe(void **)
 {
-    (void)state;
     w->spec.scale_max = 1;
     serve_watched(1);
     probe_report(1, PROBE_UNANSWERED);
@@ -96,9 +94,8 @@ static void only_a_probe_acquits_an_instance_that_fails_its_probe(void **state)
     assert_false(has_alert());
 }
 
-static void instances_that_all_fail_keep_serving_while_one_is_replaced(void **state)
+static void instances_that_all_fail_keep_serving_while_one_is_replaced(void **)
 {
-    (void)state;
     serve_watched(3);
     for (unsigned n = 1; n <= 6; n++) {
         probe_report((n - 1) % 3 + 1, 503);
@@ -114,9 +111,8 @@ static void instances_that_all_fail_keep_serving_while_one_is_replaced(void **st
     assert_true(instance_is_leaving(instance_of(3)));
 }
 
-static void a_replacement_that_fails_too_waits_for_the_backoff(void **state)
+static void a_replacement_that_fails_too_waits_for_the_backoff(void **)
 {
-    (void)state;
     serve_watched(1);
     probe_report(1, 500);
     agent_ready(w, 1, 2);
@@ -131,9 +127,8 @@ static void a_replacement_that_fails_too_waits_for_the_backoff(void **state)
     assert_true(said("start i3"));
 }
 
-static void a_failing_probe_keeps_no_idle_instance(void **state)
+static void a_failing_probe_keeps_no_idle_instance(void **)
 {
-    (void)state;
     w->spec.idle_ms = 20000;
     serve_watched(1);
     user_admin(w, 9, "function.scale", "f", "min", "0");
@@ -148,9 +143,8 @@ static void a_failing_probe_keeps_no_idle_instance(void **state)
 
 /* ---- Streams ---- */
 
-static void the_only_instance_is_replaced_if_its_streams_time_out_without_a_body(void **state)
+static void the_only_instance_is_replaced_if_its_streams_time_out_without_a_body(void **)
 {
-    (void)state;
     serve_watched(1);
     for (unsigned k = 0; k < HEALTH_FAILURES_MAX; k++) {
         assert_false(has_alert());
@@ -164,9 +158,8 @@ static void the_only_instance_is_replaced_if_its_streams_time_out_without_a_body
     assert_false(instance_is_leaving(instance_of(1)));
 }
 
-static void a_stream_with_a_body_may_time_out(void **state)
+static void a_stream_with_a_body_may_time_out(void **)
 {
-    (void)state;
     serve_watched(1);
     struct attempt *a = post_head();
     token_send(a);
@@ -175,17 +168,15 @@ static void a_stream_with_a_body_may_time_out(void **state)
     assert_int_equal(instance_of(1)->health.failures, 0);
 }
 
-static void a_revision_from_before_version_20_counts_by_the_head(void **state)
+static void a_revision_from_before_version_20_counts_by_the_head(void **)
 {
-    (void)state;
     serve(2, 1, 1);
     (void)finish(post_head(), STATUS_TIMEOUT);
     assert_int_equal(instance_of(1)->health.failures, 0);
 }
 
-static void an_event_stream_fails_only_after_web_idle(void **state)
+static void an_event_stream_fails_only_after_web_idle(void **)
 {
-    (void)state;
     serve_watched(1);
     struct attempt *first = stream_begin(send_get(), EVENTS);
     struct attempt *second = stream_begin(send_get(), EVENTS);
@@ -199,9 +190,8 @@ static void an_event_stream_fails_only_after_web_idle(void **state)
     assert_int_equal(instance_of(1)->health.failures, 1);
 }
 
-static void a_caller_who_gives_up_counts_only_while_no_other_gets_a_body(void **state)
+static void a_caller_who_gives_up_counts_only_while_no_other_gets_a_body(void **)
 {
-    (void)state;
     serve_watched(1);
     struct attempt *served = post_head(), *first = post_head(), *second = post_head();
     token_send(served);
@@ -232,9 +222,8 @@ static void record_send(uint64_t n, uint32_t events, enum status_code code)
                  &(struct message){.type = MESSAGE_CALL_RECORDS, .call_records = {&r, 1}});
 }
 
-static void records_tell_whether_a_routed_stream_has_a_body(void **state)
+static void records_tell_whether_a_routed_stream_has_a_body(void **)
 {
-    (void)state;
     serve_watched(1);
     for (uint64_t n = 1; n <= 3; n++) {
         record_send(n, CALL_BEGUN | CALL_TRIED | CALL_STREAMS | CALL_HEAD_ONLY, STATUS_OK);

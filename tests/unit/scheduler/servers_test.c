@@ -4,10 +4,9 @@
 
 /* ---- Balancing ---- */
 
-static void needed_instances_take_turns_and_share_the_load(void **state)
+static void needed_instances_take_turns_and_share_the_load(void **)
 {
     unsigned sequential[5] = {}, concurrent[5] = {};
-    (void)state;
     serve(2, 1, 4);
     for (unsigned k = 0; k < 20; k++) {
         sequential[finish(send_get(), STATUS_OK)]++;
@@ -21,9 +20,8 @@ static void needed_instances_take_turns_and_share_the_load(void **state)
     }
 }
 
-static void a_batch_still_fills(void **state)
+static void a_batch_still_fills(void **)
 {
-    (void)state;
     w->spec.web = false;
     w->spec.batch_max = 8;
     serve(2, 1, 2);
@@ -33,10 +31,9 @@ static void a_batch_still_fills(void **state)
     }
 }
 
-static void lasting_load_adds_an_instance_that_becomes_surplus_and_stops(void **state)
+static void lasting_load_adds_an_instance_that_becomes_surplus_and_stops(void **)
 {
     struct attempt *open[7];
-    (void)state;
     serve(2, 1, 1);
     for (unsigned k = 0; k < 7; k++) {
         open[k] = send_get();
@@ -63,10 +60,9 @@ static void cpu_report(uint64_t cpu_us)
                                    .heartbeat = {.instances = &usage, .instances_count = 1}});
 }
 
-static void an_instance_at_its_cpu_request_gets_help_if_work_can_be_shared(void **state)
+static void an_instance_at_its_cpu_request_gets_help_if_work_can_be_shared(void **)
 {
     uint64_t cpu_us = 0;
-    (void)state;
     serve(2, 1, 1);
     for (unsigned open = 1; open <= 2; open++) {
         assert_false(said("start i2"));
@@ -113,9 +109,8 @@ static void requests_open(unsigned count)
     }
 }
 
-static void a_burst_gets_its_instances_after_two_reports(void **state)
+static void a_burst_gets_its_instances_after_two_reports(void **)
 {
-    (void)state;
     model_serve(100);
     requests_open(32);
     cpu_use(200, 400);
@@ -123,9 +118,8 @@ static void a_burst_gets_its_instances_after_two_reports(void **state)
     assert_false(said("start i5"));
 }
 
-static void instances_start_only_where_they_fit(void **state)
+static void instances_start_only_where_they_fit(void **)
 {
-    (void)state;
     model_serve(400);
     requests_open(32);
     cpu_use(1000, 400);
@@ -134,9 +128,8 @@ static void instances_start_only_where_they_fit(void **state)
     assert_false(said("start i3"));
 }
 
-static void python_is_saturated_at_one_cpu_unless_it_uses_more(void **state)
+static void python_is_saturated_at_one_cpu_unless_it_uses_more(void **)
 {
-    (void)state;
     model_serve(1000);
     requests_open(32);
     struct instance *i = function()->instances;
@@ -149,9 +142,8 @@ static void python_is_saturated_at_one_cpu_unless_it_uses_more(void **state)
     i->cpu_millis = 1000;
 }
 
-static void an_instance_that_always_waits_for_a_cpu_is_saturated(void **state)
+static void an_instance_that_always_waits_for_a_cpu_is_saturated(void **)
 {
-    (void)state;
     model_serve(500);
     requests_open(32);
     const uint64_t waits_us[] = {9000000, 9060000, 9220000};
@@ -168,9 +160,8 @@ static void an_instance_that_always_waits_for_a_cpu_is_saturated(void **state)
     assert_true(said("start i2"));
 }
 
-static void a_gpu_instance_is_never_short_of_cpu(void **state)
+static void a_gpu_instance_is_never_short_of_cpu(void **)
 {
-    (void)state;
     model_serve(1000);
     requests_open(32);
     struct instance *i = function()->instances;
@@ -181,9 +172,8 @@ static void a_gpu_instance_is_never_short_of_cpu(void **state)
     i->gpus = 0;
 }
 
-static void requests_that_wait_for_input_add_no_instance(void **state)
+static void requests_that_wait_for_input_add_no_instance(void **)
 {
-    (void)state;
     model_serve(100);
     requests_open(40);
     cpu_use(1000, 200); /* the start */
@@ -191,9 +181,8 @@ static void requests_that_wait_for_input_add_no_instance(void **state)
     assert_false(said("start i2"));
 }
 
-static void a_first_request_that_loads_a_model_adds_no_instance(void **state)
+static void a_first_request_that_loads_a_model_adds_no_instance(void **)
 {
-    (void)state;
     serve(2, 1, 1);
     requests_open(4);
     cpu_use(1000, 4000);
@@ -202,9 +191,8 @@ static void a_first_request_that_loads_a_model_adds_no_instance(void **state)
     assert_true(said("start i2"));
 }
 
-static void a_burst_much_shorter_than_a_start_adds_no_instance(void **state)
+static void a_burst_much_shorter_than_a_start_adds_no_instance(void **)
 {
-    (void)state;
     model_serve(100);
     function()->instances->startup_us = 6000000;
     requests_open(8);
@@ -214,9 +202,8 @@ static void a_burst_much_shorter_than_a_start_adds_no_instance(void **state)
     assert_true(said("start i2"));
 }
 
-static void a_thread_that_spins_adds_no_instance_until_it_has_ended(void **state)
+static void a_thread_that_spins_adds_no_instance_until_it_has_ended(void **)
 {
-    (void)state;
     model_serve(100);
     cpu_use(1000, 3000);
     requests_open(8);
@@ -247,9 +234,8 @@ static unsigned fail_in(unsigned broken, unsigned seconds)
     return failed;
 }
 
-static void a_broken_instance_fails_five_calls_and_is_replaced(void **state)
+static void a_broken_instance_fails_five_calls_and_is_replaced(void **)
 {
-    (void)state;
     serve(2, 1, 4);
     assert_int_equal(fail_in(2, 60), HEALTH_FAILURES_MAX);
     assert_true(said("start i5"));
@@ -259,25 +245,22 @@ static void a_broken_instance_fails_five_calls_and_is_replaced(void **state)
     assert_true(said("stop i2 its invocations keep failing"));
 }
 
-static void a_failure_comes_last_with_one_slot_too(void **state)
+static void a_failure_comes_last_with_one_slot_too(void **)
 {
-    (void)state;
     w->spec.concurrency = 1;
     serve(2, 1, 2);
     const unsigned failed = finish(send_get(), STATUS_FAILED);
     assert_int_not_equal(finish(send_get(), STATUS_OK), failed);
 }
 
-static void a_revision_that_never_succeeds_is_not_restarted(void **state)
+static void a_revision_that_never_succeeds_is_not_restarted(void **)
 {
-    (void)state;
     serve(2, 1, 1);
     assert_int_equal(fail_in(1, 10), 40);
 }
 
-static void bad_inputs_cause_replacements_with_a_backoff(void **state)
+static void bad_inputs_cause_replacements_with_a_backoff(void **)
 {
-    (void)state;
     serve(2, 1, 1);
     (void)finish(send_get(), STATUS_OK);
     assert_int_equal(fail_in(1, 10), HEALTH_FAILURES_MAX);
@@ -290,9 +273,8 @@ static void bad_inputs_cause_replacements_with_a_backoff(void **state)
     assert_true(said("start i3"));
 }
 
-static void a_success_acquits_an_instance_that_awaits_its_replacement(void **state)
+static void a_success_acquits_an_instance_that_awaits_its_replacement(void **)
 {
-    (void)state;
     serve(2, 1, 1);
     (void)finish(send_get(), STATUS_OK);
     (void)fail_in(1, 10);
@@ -300,9 +282,8 @@ static void a_success_acquits_an_instance_that_awaits_its_replacement(void **sta
     assert_false(instance_is_leaving(instance_find(w->core, instance_n(w, 1))));
 }
 
-static void an_idle_instance_serves_until_its_replacement_is_ready(void **state)
+static void an_idle_instance_serves_until_its_replacement_is_ready(void **)
 {
-    (void)state;
     w->spec.idle_ms = 60000;
     serve(2, 1, 1);
     user_admin(w, 9, "function.scale", "f", "min", "0");
@@ -312,9 +293,8 @@ static void an_idle_instance_serves_until_its_replacement_is_ready(void **state)
     assert_int_equal(finish(send_get(), STATUS_OK), 1);
 }
 
-static void an_acquittal_keeps_scaling_max_and_the_backoff(void **state)
+static void an_acquittal_keeps_scaling_max_and_the_backoff(void **)
 {
-    (void)state;
     w->spec.scale_max = 1;
     serve(2, 1, 1);
     (void)finish(send_get(), STATUS_OK);
@@ -324,9 +304,8 @@ static void an_acquittal_keeps_scaling_max_and_the_backoff(void **state)
     assert_int_equal(fail_in(1, 10), 40);
 }
 
-static void an_instance_whose_callers_give_up_is_replaced(void **state)
+static void an_instance_whose_callers_give_up_is_replaced(void **)
 {
-    (void)state;
     serve(2, 1, 1);
     (void)finish(send_get(), STATUS_OK);
     for (unsigned k = 0; k < HEALTH_FAILURES_MAX; k++) {
@@ -366,21 +345,18 @@ static uint32_t upload_times_out(uint64_t body_ms, bool ends)
     return instance_find(w->core, instance_n(w, 1))->health.failures;
 }
 
-static void a_handler_that_hangs_after_a_complete_upload_has_failed(void **state)
+static void a_handler_that_hangs_after_a_complete_upload_has_failed(void **)
 {
-    (void)state;
     assert_int_equal(upload_times_out(1000, true), 1);
 }
 
-static void an_upload_that_stalls_is_not_the_handlers_failure(void **state)
+static void an_upload_that_stalls_is_not_the_handlers_failure(void **)
 {
-    (void)state;
     assert_int_equal(upload_times_out(1000, false), 0);
 }
 
-static void an_upload_that_ends_just_before_the_timeout_is_not_the_handlers_failure(void **state)
+static void an_upload_that_ends_just_before_the_timeout_is_not_the_handlers_failure(void **)
 {
-    (void)state;
     assert_int_equal(upload_times_out(TIMEOUT_MS - 1000, true), 0);
 }
 
@@ -388,9 +364,8 @@ static void an_upload_that_ends_just_before_the_timeout_is_not_the_handlers_fail
 
 /* ---- Connections ---- */
 
-static void connections_give_up_their_slots_up_to_their_bound(void **state)
+static void connections_give_up_their_slots_up_to_their_bound(void **)
 {
-    (void)state;
     w->spec.concurrency = w->spec.web_connections = 2;
     w->spec.scale_max = 1;
     serve(2, 1, 1);
@@ -408,9 +383,8 @@ static void connections_give_up_their_slots_up_to_their_bound(void **state)
     assert_int_equal(function()->connections, 1);
 }
 
-static void the_timeout_spares_websockets_and_event_streams_of_a_get(void **state)
+static void the_timeout_spares_websockets_and_event_streams_of_a_get(void **)
 {
-    (void)state;
     serve(2, 1, 1);
     const struct id128 spared[] = {stream_begin(send_get(), UPGRADED)->id,
                                    stream_begin(send_get(), EVENTS)->id};
@@ -423,9 +397,8 @@ static void the_timeout_spares_websockets_and_event_streams_of_a_get(void **stat
 
 /* ---- Affinity ---- */
 
-static void a_call_waits_for_the_instance_that_it_names(void **state)
+static void a_call_waits_for_the_instance_that_it_names(void **)
 {
-    (void)state;
     w->spec.web_affinity = true;
     w->spec.concurrency = 1;
     serve(2, 1, 2);
@@ -440,9 +413,8 @@ static void a_call_waits_for_the_instance_that_it_names(void **state)
     assert_int_equal(place_of(third), 2);
 }
 
-static void an_older_call_comes_before_those_that_name_the_instance(void **state)
+static void an_older_call_comes_before_those_that_name_the_instance(void **)
 {
-    (void)state;
     w->spec.web_affinity = true;
     w->spec.concurrency = w->spec.scale_max = 1;
     serve(2, 1, 1);
@@ -454,9 +426,8 @@ static void an_older_call_comes_before_those_that_name_the_instance(void **state
     assert_true(place_of(visitor) == 1 && place_of(named) == 0);
 }
 
-static void a_session_waits_while_its_node_reconnects(void **state)
+static void a_session_waits_while_its_node_reconnects(void **)
 {
-    (void)state;
     w->spec.web_affinity = true;
     serve(2, 1, 1);
     agent_up(w, 2);
@@ -471,18 +442,16 @@ static void a_session_waits_while_its_node_reconnects(void **state)
     assert_int_equal(place_of(a), 1);
 }
 
-static void without_the_key_a_named_instance_means_nothing(void **state)
+static void without_the_key_a_named_instance_means_nothing(void **)
 {
-    (void)state;
     serve(2, 1, 2);
     const unsigned first = place_of(send_as(GET, instance_n(w, 1), 7));
     assert_int_not_equal(place_of(send_as(GET, instance_n(w, 1), 7)), first);
 }
 
-static void a_session_keeps_its_instance_when_others_come(void **state)
+static void a_session_keeps_its_instance_when_others_come(void **)
 {
     unsigned places[30], used[4] = {};
-    (void)state;
     w->spec.web_affinity = true;
     serve(2, 1, 3);
     for (unsigned k = 0; k < 30; k++) {

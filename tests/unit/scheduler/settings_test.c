@@ -29,9 +29,8 @@ static void refused(const char *key, const char *value, const char *why)
     assert_string_equal(msg.text, why);
 }
 
-static void each_setting_takes_its_values(void **state)
+static void each_setting_takes_its_values(void **)
 {
-    (void)state;
     taken("functions.domain", "fn.example.com");
     assert_int_equal(setting_check("functions.domain", "https://x", NULL).code, STATUS_INVALID);
     taken("backup.since", "2027-01-31T08:30:00Z");
@@ -53,9 +52,8 @@ static void each_setting_takes_its_values(void **state)
     taken("work.hold", "R\u00fcckspiel (\"rehearsal\")");
 }
 
-static void another_value_is_refused_with_what_it_takes(void **state)
+static void another_value_is_refused_with_what_it_takes(void **)
 {
-    (void)state;
     refused("schedulers.dead_after", "1 month",
             "schedulers.dead_after: \"1 month\" is not a duration; write for example 300ms, 5s, 2m "
             "or 1h30m");
@@ -93,9 +91,8 @@ static void written_is(const char *key, const char *value, const char *as)
     assert_string_equal(setting_written(key, value, out), as);
 }
 
-static void amounts_are_written_as_every_version_reads_them(void **state)
+static void amounts_are_written_as_every_version_reads_them(void **)
 {
-    (void)state;
     written_is("schedulers.dead_after", "60m", "60m");
     written_is("work.hold", "1_000", "1_000");
     written_is("schedulers.dead_after", "1 hour 30 min", "90m");
@@ -108,9 +105,8 @@ static void amounts_are_written_as_every_version_reads_them(void **state)
     written_is("isolation.required", "gvisor", "gvisor");
 }
 
-static void the_policy_of_placement_is_one_of_three(void **state)
+static void the_policy_of_placement_is_one_of_three(void **)
 {
-    (void)state;
     static const char *const names[] = {"room", "fgd", "best-fit"};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         assert_int_equal(setting_check(POLICY_SETTING, names[i], NULL).code, STATUS_OK);
@@ -119,9 +115,8 @@ static void the_policy_of_placement_is_one_of_three(void **state)
     refused(POLICY_SETTING, "best", "placement.policy: \"best\" is not room, fgd or best-fit");
 }
 
-static void weights_and_quotas_are_checked(void **state)
+static void weights_and_quotas_are_checked(void **)
 {
-    (void)state;
     assert_int_equal(setting_check("namespace.a.weight", "1000", NULL).code, STATUS_OK);
     assert_int_equal(setting_check("namespace.a.cpu", "1.5", NULL).code, STATUS_OK);
     assert_int_equal(setting_check("namespace.a.memory", "24Gi", NULL).code, STATUS_OK);
@@ -133,9 +128,8 @@ static void weights_and_quotas_are_checked(void **state)
             "placement.reclaim_after: 0s is not between 1s and 168h, 7 days");
 }
 
-static void another_key_is_refused_with_those_that_there_are(void **state)
+static void another_key_is_refused_with_those_that_there_are(void **)
 {
-    (void)state;
     static const char *const keys[] = {"schedulers.dead_aftr", "tenant.running",
                                        "tenant..running",      "tenant.batch.",
                                        "tenant.A B.running",   "batch.running"};
@@ -164,16 +158,14 @@ static void another_key_is_refused_with_those_that_there_are(void **state)
     assert_non_null(strstr(msg.text, ", vuln.*, work.*"));
 }
 
-static void whatever_is_set_can_be_removed(void **state)
+static void whatever_is_set_can_be_removed(void **)
 {
-    (void)state;
     taken("schedulers.dead_aftr", "");
     taken("tenant.batch.running", "");
 }
 
-static void a_rate_is_that_of_a_second(void **state)
+static void a_rate_is_that_of_a_second(void **)
 {
-    (void)state;
     assert_true(setting_number("600/m") == 10);
     assert_true(setting_number("90/h") == 0.025);
     assert_true(setting_number("7/h") * 3600 > 6.9999 && setting_number("7/h") * 3600 < 7.0001);
@@ -190,9 +182,8 @@ static uint64_t default_ms(const char *key)
     return setting_duration_ms(value);
 }
 
-static void the_shown_defaults_are_those_that_hold(void **state)
+static void the_shown_defaults_are_those_that_hold(void **)
 {
-    (void)state;
     for (size_t i = 0; setting_key(i) != NULL; i++) {
         const char *value = NULL;
         assert_true(status_is_ok(setting_default(setting_key(i), &value, NULL)));

@@ -17,9 +17,8 @@ static int64_t share_for(int k)
     return (int64_t)(k * 7919 % 1000) << k % 24;
 }
 
-static void a_level_is_overestimated_by_an_eighth_at_most(void **state)
+static void a_level_is_overestimated_by_an_eighth_at_most(void **)
 {
-    (void)state;
     struct share_sums s = {};
     for (int k = 0; k < FUNCTIONS; k++) {
         share_sums_change(&s, none, (struct share_parts){.first = share_for(k)});
@@ -46,9 +45,8 @@ static int64_t count_through(const struct share_parts *all, int64_t level)
     return total;
 }
 
-static void only_surplus_instances_up_to_the_level_count(void **state)
+static void only_surplus_instances_up_to_the_level_count(void **)
 {
-    (void)state;
     struct share_sums s = {};
     struct share_parts all[FUNCTIONS] = {};
     for (int k = 0; k < 10 * FUNCTIONS; k++) {
@@ -63,9 +61,8 @@ static void only_surplus_instances_up_to_the_level_count(void **state)
     share_sums_close(&s);
 }
 
-static void the_largest_share_is_added_and_removed(void **state)
+static void the_largest_share_is_added_and_removed(void **)
 {
-    (void)state;
     struct share_sums s = {};
     const struct share_parts parts = {
         .first = SHARE_MAX, .base = SHARE_MAX, .surplus = SHARE_MAX, .step = SHARE_MAX - 1};

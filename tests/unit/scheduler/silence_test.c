@@ -158,10 +158,8 @@ static void an_idle_instance_stays_for_the_spread_of_a_minimum(void **state)
 
 static size_t listed;
 
-static void route_note(void *data, uint64_t peer, const struct message *m)
+static void route_note(void *, uint64_t, const struct message *m)
 {
-    (void)data;
-    (void)peer;
     listed = m->type == MESSAGE_ROUTE_UPDATE ? m->route_update.instances_count : listed;
 }
 

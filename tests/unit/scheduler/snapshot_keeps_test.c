@@ -51,27 +51,24 @@ static struct tier_plan plan_after(unsigned calls, const char *warm, uint64_t sc
     return p;
 }
 
-static void a_new_function_keeps_its_snapshot_by_scaling_warm(void **state)
+static void a_new_function_keeps_its_snapshot_by_scaling_warm(void **)
 {
-    (void)state;
     const struct tier_plan normal = plan_after(1, "", 0), high = plan_after(1, "high", 0);
     assert_true(holds(&normal.open, 0) && holds(&normal.open, 100) && holds(&normal.standby, 100));
     assert_false(holds(&normal.open, 500) || holds(&normal.standby, 500));
     assert_true(holds(&high.open, 500));
 }
 
-static void a_snapshot_returns_before_a_periodic_call(void **state)
+static void a_snapshot_returns_before_a_periodic_call(void **)
 {
-    (void)state;
     const struct tier_plan p = plan_after(20, "", 0);
     assert_false(holds(&p.open, 300) || holds(&p.standby, 300));
     assert_true(holds(&p.open, 600) && holds(&p.standby, 600));
     assert_false(holds(&p.open, 3600));
 }
 
-static void a_schedule_needs_the_snapshot_only_for_its_run(void **state)
+static void a_schedule_needs_the_snapshot_only_for_its_run(void **)
 {
-    (void)state;
     const struct tier_plan far = plan_after(0, "", 300 * S), near = plan_after(0, "", 10 * S);
     assert_false(holds(&far.open, 0) || holds(&far.open, 290));
     assert_true(holds(&far.open, 298) && holds(&far.open, 300));

@@ -39,9 +39,8 @@ static struct function_spec good(void)
                                   .package_bytes = 1000};
 }
 
-static int fill(void **state)
+static int fill(void **)
 {
-    (void)state;
     memset(long_text, 'x', sizeof long_text - 1);
     for (size_t i = 0; i < sizeof many_pairs / sizeof many_pairs[0]; i++) {
         static char keys[STORED_ENV_MAX + 1][8];
@@ -78,18 +77,16 @@ static void expect_only_stored(const struct function_spec *s, const char *text)
     expect_as(s, MANIFEST_STORED, STATUS_OK, "");
 }
 
-static void a_good_one_passes(void **state)
+static void a_good_one_passes(void **)
 {
-    (void)state;
     struct function_spec s = good();
     expect(&s, STATUS_OK, "");
     s.runtime = "c";
     expect(&s, STATUS_OK, "");
 }
 
-static void isolation_is_cell_or_gvisor_without_gpus(void **state)
+static void isolation_is_cell_or_gvisor_without_gpus(void **)
 {
-    (void)state;
     struct function_spec s = good();
     s.isolation = "cell";
     expect(&s, STATUS_OK, "");
@@ -106,9 +103,8 @@ static void isolation_is_cell_or_gvisor_without_gpus(void **state)
     expect(&s, STATUS_UNSUPPORTED, "isolation: \"trusted\"");
 }
 
-static void a_bad_name_is_named(void **state)
+static void a_bad_name_is_named(void **)
 {
-    (void)state;
     struct function_spec s = good();
     s.name = "";
     expect(&s, STATUS_INVALID, "name: ");
@@ -120,17 +116,15 @@ static void a_bad_name_is_named(void **state)
     expect(&s, STATUS_INVALID, "name: ");
 }
 
-static void an_unknown_runtime_is_named(void **state)
+static void an_unknown_runtime_is_named(void **)
 {
-    (void)state;
     struct function_spec s = good();
     s.runtime = "cobol";
     expect(&s, STATUS_INVALID, "runtime: \"cobol\" is not python or c");
 }
 
-static void a_runtime_needs_a_handler_and_takes_no_command(void **state)
+static void a_runtime_needs_a_handler_and_takes_no_command(void **)
 {
-    (void)state;
     struct function_spec s = good();
     s.handler = "";
     expect(&s, STATUS_INVALID, "handler: is missing");
@@ -142,9 +136,8 @@ static void a_runtime_needs_a_handler_and_takes_no_command(void **state)
     expect(&s, STATUS_INVALID, "runtime: cannot be combined with command");
 }
 
-static void a_command_has_between_one_and_the_limit_of_words(void **state)
+static void a_command_has_between_one_and_the_limit_of_words(void **)
 {
-    (void)state;
     struct function_spec s = good();
     s.runtime = "command";
     s.handler = "";
@@ -164,9 +157,8 @@ static void a_command_has_between_one_and_the_limit_of_words(void **state)
     expect(&s, STATUS_INVALID, "command[0]: has 4097 bytes");
 }
 
-static void chunks_and_package_must_fit_each_other(void **state)
+static void chunks_and_package_must_fit_each_other(void **)
 {
-    (void)state;
     struct function_spec s = good();
     s.chunks.size = DIGEST_BYTES + 1;
     expect(&s, STATUS_INVALID, "chunks: 33 bytes are not 1 to 1024 digests");
@@ -199,9 +191,8 @@ static void chunks_and_package_must_fit_each_other(void **state)
         expect_as(&s, age, STATUS_INVALID, name ": ");                                             \
     } while (0)
 
-static void numbers_are_held_to_their_ranges(void **state)
+static void numbers_are_held_to_their_ranges(void **)
 {
-    (void)state;
     RANGE(MANIFEST_NEW, cpu_millis, "resources.cpu", 10, 1024000);
     RANGE(MANIFEST_NEW, memory_bytes, "resources.memory", 4 << 20, 16 * TIB);
     RANGE(MANIFEST_NEW, tmp_bytes, "resources.tmp", 64 << 10, TIB);
@@ -216,9 +207,8 @@ static void numbers_are_held_to_their_ranges(void **state)
     RANGE(MANIFEST_NEW, stop_grace_ms, "stop_grace", 100, 300000);
 }
 
-static void stored_numbers_keep_their_wider_ranges(void **state)
+static void stored_numbers_keep_their_wider_ranges(void **)
 {
-    (void)state;
     RANGE(MANIFEST_STORED, cpu_millis, "resources.cpu", 1, 1024000);
     RANGE(MANIFEST_STORED, memory_bytes, "resources.memory", 4 << 20, 16 * TIB);
     RANGE(MANIFEST_STORED, tmp_bytes, "resources.tmp", 0, 16 * TIB);
@@ -240,9 +230,8 @@ static void stored_numbers_keep_their_wider_ranges(void **state)
         expect_only_stored(&s, key ": ");                                                          \
     } while (0)
 
-static void what_earlier_leaders_took_is_valid_only_when_stored(void **state)
+static void what_earlier_leaders_took_is_valid_only_when_stored(void **)
 {
-    (void)state;
     struct pair reserved = {.key = "SKEP_X", .value = ""}, label = {.key = "A b", .value = ""};
     struct pair twice[] = {{.key = "A", .value = "1"}, {.key = "A", .value = "2"}};
     struct text rules[] = {{"10.0.0.0/8:443/tcp"}, {"10.0.0.0/8:443/tcp"}, {"10.0.0.0/8:443"}};
@@ -263,9 +252,8 @@ static void what_earlier_leaders_took_is_valid_only_when_stored(void **state)
     ONLY_STORED("resources.gpu.memory", s.gpu_count = 1, s.gpu_memory_bytes = 1);
 }
 
-static void environment_is_held_to_its_limits(void **state)
+static void environment_is_held_to_its_limits(void **)
 {
-    (void)state;
     struct function_spec s = good();
     s.env = many_pairs;
     s.env_count = ENV_MAX;
@@ -288,9 +276,8 @@ static void environment_is_held_to_its_limits(void **state)
     expect(&s, STATUS_INVALID, "env.A: has 4097 bytes");
 }
 
-static void required_labels_are_held_to_their_limits(void **state)
+static void required_labels_are_held_to_their_limits(void **)
 {
-    (void)state;
     struct function_spec s = good();
     s.require = many_pairs;
     s.require_count = MANIFEST_REQUIRE_MAX;
@@ -299,9 +286,8 @@ static void required_labels_are_held_to_their_limits(void **state)
     expect(&s, STATUS_INVALID, "placement.require: has 17 entries; 0 to 16 are allowed");
 }
 
-static void durable_work_has_bounds(void **state)
+static void durable_work_has_bounds(void **)
 {
-    (void)state;
     struct function_spec s = good();
     s.retries_max = 100;
     s.retry_backoff_ms = DAY_MS;
@@ -356,9 +342,8 @@ static void durable_work_has_bounds(void **state)
     expect(&s, STATUS_INVALID, "data_class");
 }
 
-static void schedules_have_bounds(void **state)
+static void schedules_have_bounds(void **)
 {
-    (void)state;
     static uint8_t payload[SPAWN_INLINE_BYTES_MAX + 1];
     static const char *const names[] = {"a", "b", "c", "d", "e", "f", "g", "h", "i",
                                         "j", "k", "l", "m", "n", "o", "p", "q"};
@@ -391,9 +376,8 @@ static void schedules_have_bounds(void **state)
     expect(&s, STATUS_INVALID, "catch_up");
 }
 
-static void gpus_have_bounds(void **state)
+static void gpus_have_bounds(void **)
 {
-    (void)state;
     struct function_spec s = good();
     s.gpu_count = MANIFEST_GPU_COUNT_MAX;
     s.gpu_model = "H100";
@@ -416,9 +400,8 @@ static void gpus_have_bounds(void **state)
     expect(&s, STATUS_INVALID, "resources.gpu.model");
 }
 
-static void a_slow_rate_loses_no_fractions(void **state)
+static void a_slow_rate_loses_no_fractions(void **)
 {
-    (void)state;
     const struct function_spec spec = {.rate_milli = 1, .rate_rest = 944444}; /* 7/h */
     struct job_bucket bucket = {};
     unsigned taken = 0;
@@ -428,9 +411,8 @@ static void a_slow_rate_loses_no_fractions(void **state)
     assert_int_equal(taken, 70); /* The first at once, the last one just not yet. */
 }
 
-static void a_share_is_a_part_of_one_device_without_a_snapshot(void **state)
+static void a_share_is_a_part_of_one_device_without_a_snapshot(void **)
 {
-    (void)state;
     struct function_spec s = good();
     s.gpu_share_millis = MANIFEST_GPU_WHOLE_MILLIS - 1;
     expect(&s, STATUS_INVALID,
@@ -447,9 +429,8 @@ static void a_share_is_a_part_of_one_device_without_a_snapshot(void **state)
     expect(&s, STATUS_INVALID, "resources.gpu.share");
 }
 
-static void the_keys_of_placement_have_bounds(void **state)
+static void the_keys_of_placement_have_bounds(void **)
 {
-    (void)state;
     enum { OVER = MANIFEST_ANTI_AFFINITY_MAX + 1 };
     char names[OVER][8];
     struct text others[OVER];
@@ -499,9 +480,8 @@ static void the_keys_of_placement_have_bounds(void **state)
     expect(&full, STATUS_INVALID, "placement.prefer");
 }
 
-static void secrets_are_checked_as_in_a_manifest(void **state)
+static void secrets_are_checked_as_in_a_manifest(void **)
 {
-    (void)state;
     struct secret_use uses[MANIFEST_SECRETS_MAX + 1] = {{.name = "db", .env = "URL"}};
     struct function_spec s = good();
     s.secrets = uses;

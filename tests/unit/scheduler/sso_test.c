@@ -64,9 +64,8 @@ static int setup_sso(void **state)
     return 0;
 }
 
-static void rights_follow_the_groups_of_the_last_login(void **state)
+static void rights_follow_the_groups_of_the_last_login(void **)
 {
-    (void)state;
     IS(OK, login("bob", "1", "A Team"));
     assert_int_equal(rights("bob", "a"), rights("olga", "a"));
     assert_int_equal(rights("bob", "ab"), 0);
@@ -78,9 +77,8 @@ static void rights_follow_the_groups_of_the_last_login(void **state)
     assert_int_equal(access_token_rights(&catalog.access, k, NULL, now_ms), 0);
 }
 
-static void unmapping_and_suspension_act_at_once(void **state)
+static void unmapping_and_suspension_act_at_once(void **)
 {
-    (void)state;
     IS(OK, login("bob", "1", "sre"));
     IS(OK, change("alice", "bob", USER_SUSPEND));
     assert_int_equal(rights("bob", "cluster"), 0);
@@ -93,9 +91,8 @@ static void unmapping_and_suspension_act_at_once(void **state)
     assert_null(access_user_find(&catalog.access, "group.sre"));
 }
 
-static void a_replay_is_refused_by_a_replica_from_a_snapshot(void **state)
+static void a_replay_is_refused_by_a_replica_from_a_snapshot(void **)
 {
-    (void)state;
     struct arena a = {};
     struct state s;
     struct catalog copy = {};
@@ -110,9 +107,8 @@ static void a_replay_is_refused_by_a_replica_from_a_snapshot(void **state)
     assert_int_not_equal(rights("bob", "cluster"), 0);
 }
 
-static void nonces_are_bounded_by_count_and_time(void **state)
+static void nonces_are_bounded_by_count_and_time(void **)
 {
-    (void)state;
     for (int i = 0; i <= SSO_NONCES_MAX; i++) {
         IS(OK, login("bob", "1", "sre"));
     }
@@ -122,9 +118,8 @@ static void nonces_are_bounded_by_count_and_time(void **state)
     assert_int_equal(HASH_COUNT(catalog.access.sso->nonces), 1);
 }
 
-static void an_account_takes_no_name_of_another(void **state)
+static void an_account_takes_no_name_of_another(void **)
 {
-    (void)state;
     IS(OK, invite("alice", "t1", "carl", "viewer@a"));
     IS(OK, join("t1", "carl"));
     IS(OK, login("bob", "1", "sre"));
@@ -148,9 +143,8 @@ static void an_account_takes_no_name_of_another(void **state)
     IS(DENIED, login("bob", "1", "sre"));
 }
 
-static void only_a_current_login_is_a_valid_certificate(void **state)
+static void only_a_current_login_is_a_valid_certificate(void **)
 {
-    (void)state;
     const uint64_t until_ms = now_ms + 8 * (uint64_t)HOUR_MS;
     IS(OK, invite("alice", "t1", "bob", ""));
     IS(OK, login("bob", "1", "sre"));
@@ -177,9 +171,8 @@ static void only_a_current_login_is_a_valid_certificate(void **state)
     assert_non_null(catalog_revoked_find(&catalog, "user", "bob"));
 }
 
-static void the_last_roots_do_not_depend_on_the_provider(void **state)
+static void the_last_roots_do_not_depend_on_the_provider(void **)
 {
-    (void)state;
     IS(OK, map("admins", "root@cluster"));
     IS(OK, login("bob", "1", "admins"));
     IS(OK, grant("bob", "bob", "root", "cluster", 0));
@@ -192,9 +185,8 @@ static void the_last_roots_do_not_depend_on_the_provider(void **state)
     IS(DENIED, login("eve", "2", "admins"));
 }
 
-static void groups_count_in_private_namespaces_and_reviews(void **state)
+static void groups_count_in_private_namespaces_and_reviews(void **)
 {
-    (void)state;
     const struct access *a = &catalog.access;
     const struct access_scope space = {.text = "a"};
     IS(OK, login("bob", "1", "A Team"));
@@ -213,9 +205,8 @@ static void groups_count_in_private_namespaces_and_reviews(void **state)
     assert_string_equal(access_namespace_find(a, "a")->opened, "alice linked an account to olga");
 }
 
-static void a_bad_option_changes_nothing(void **state)
+static void a_bad_option_changes_nothing(void **)
 {
-    (void)state;
     static const char *const rows[][2] = {{"issuer", "http://id.invalid"},
                                           {"issuer", "http://127.0.0.1.id.invalid"},
                                           {"issuer", "http://localhost:1@id.invalid"},
@@ -235,9 +226,8 @@ static void a_bad_option_changes_nothing(void **state)
     assert_int_equal(sso_digest(0, &catalog.access), before);
 }
 
-static void no_group_imitates_the_name_of_another(void **state)
+static void no_group_imitates_the_name_of_another(void **)
 {
-    (void)state;
     const struct name name = sso_group_name("A Team");
     assert_string_not_equal(sso_group_name(name.text + strlen(SSO_GROUP_PREFIX)).text, name.text);
 }

@@ -20,9 +20,8 @@ static struct fixture {
 /* The linker puts it in the place of server_now. */
 __typeof__(server_now) stub_server_now __asm__("__wrap_server_now");
 
-struct core_time stub_server_now(const struct server *s)
+struct core_time stub_server_now(const struct server *)
 {
-    (void)s;
     return f.world->now;
 }
 
@@ -54,16 +53,14 @@ static bool is_saved_after(uint64_t seconds)
     return file_is(&f.folder, "stats");
 }
 
-static void on_stopped(struct server *s)
+static void on_stopped(struct server *)
 {
-    (void)s;
     f.stopped = true;
 }
 
-static void it_is_written_every_two_minutes(void **state)
+static void it_is_written_every_two_minutes(void **)
 {
     char path[PATH_BYTES];
-    (void)state;
     for (unsigned k = 0; k < 2; k++) {
         assert_false(is_saved_after(119));
         assert_true(is_saved_after(1));
@@ -71,9 +68,8 @@ static void it_is_written_every_two_minutes(void **state)
     }
 }
 
-static void a_low_disk_delays_the_write(void **state)
+static void a_low_disk_delays_the_write(void **)
 {
-    (void)state;
     f.config.free_bytes_min = MORE_THAN_ANY_DISK_BYTES;
     text_put(&f.folder, "stats.new", "left by a killed scheduler");
     assert_false(is_saved_after(120));
@@ -82,9 +78,8 @@ static void a_low_disk_delays_the_write(void **state)
     assert_true(is_saved_after(120));
 }
 
-static void a_stop_on_a_low_disk_writes_nothing(void **state)
+static void a_stop_on_a_low_disk_writes_nothing(void **)
 {
-    (void)state;
     f.config.free_bytes_min = MORE_THAN_ANY_DISK_BYTES;
     stats_file_stop(&f.server, on_stopped);
     assert_true(f.stopped);

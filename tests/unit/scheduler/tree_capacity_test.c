@@ -22,9 +22,8 @@ static void two_trees_finish(uint32_t memory)
     finish(running("front1"));
 }
 
-static void the_last_running_attempt_is_kept_for_a_leaf(void **state)
+static void the_last_running_attempt_is_kept_for_a_leaf(void **)
 {
-    (void)state;
     set("namespace.default.running", "4");
     two_trees_finish(1);
     (void)awaits(running("middle2"), "leaf", 0);
@@ -32,9 +31,8 @@ static void the_last_running_attempt_is_kept_for_a_leaf(void **state)
     assert_false(said("deadlock"));
 }
 
-static void a_first_child_waits_for_the_parents_of_another_tree(void **state)
+static void a_first_child_waits_for_the_parents_of_another_tree(void **)
 {
-    (void)state;
     two_trees_finish(WORLD_MEMORY / 4);
     settle();
     (void)awaits(running("middle2"), "leaf", 0);
@@ -42,9 +40,8 @@ static void a_first_child_waits_for_the_parents_of_another_tree(void **state)
     assert_false(said("deadlock"));
 }
 
-static void parents_that_call_another_namespace_leave_one_running_attempt(void **state)
+static void parents_that_call_another_namespace_leave_one_running_attempt(void **)
 {
-    (void)state;
     apply((struct command){.type = COMMAND_NAMESPACE_PUT,
                            .command_namespace_put = {.name = "shop", .owner = "user2"}});
     set("namespace.default.running", "2");
@@ -59,9 +56,8 @@ static void parents_that_call_another_namespace_leave_one_running_attempt(void *
 }
 
 /* job waits for the memory of front, whose child waits for the attempt that is left for job's. */
-static void a_middle_takes_the_last_running_attempt_to_end_a_deadlock(void **state)
+static void a_middle_takes_the_last_running_attempt_to_end_a_deadlock(void **)
 {
-    (void)state;
     set("namespace.default.running", "2");
     DEPLOY("leaf");
     DEPLOY("large", .memory = 600);
@@ -77,9 +73,8 @@ static void a_middle_takes_the_last_running_attempt_to_end_a_deadlock(void **sta
     assert_false(said("deadlock"));
 }
 
-static void a_middle_leaves_the_last_running_attempt_to_its_own_waiting_leaf(void **state)
+static void a_middle_leaves_the_last_running_attempt_to_its_own_waiting_leaf(void **)
 {
-    (void)state;
     set("namespace.default.running", "2");
     DEPLOY("large");
     DEPLOY("middle", .calls = {{"large"}});
@@ -94,9 +89,8 @@ static void a_middle_leaves_the_last_running_attempt_to_its_own_waiting_leaf(voi
 }
 
 /* Only the second node can take the child, and only that node is free for the parent. */
-static void a_first_parent_in_the_only_place_of_its_child_gets_the_error(void **state)
+static void a_first_parent_in_the_only_place_of_its_child_gets_the_error(void **)
 {
-    (void)state;
     DEPLOY("busy", .memory = 700, .priority = HIGH, .idle_ms = 1);
     DEPLOY("child", .memory = 800);
     DEPLOY("parent", .memory = 400, .calls = {{"child"}});
@@ -111,9 +105,8 @@ static void a_first_parent_in_the_only_place_of_its_child_gets_the_error(void **
 }
 
 /* The leaf needs a whole node, so the parents must share the node of the idle middle. */
-static void parents_expect_an_idle_middle_to_stay_on_its_node(void **state)
+static void parents_expect_an_idle_middle_to_stay_on_its_node(void **)
 {
-    (void)state;
     node_add(2);
     DEPLOY("leaf", .memory = 900);
     DEPLOY("middle", .memory = 200, .calls = {{"leaf"}});
@@ -127,9 +120,8 @@ static void parents_expect_an_idle_middle_to_stay_on_its_node(void **state)
     assert_non_null(running("leaf"));
 }
 
-static void an_idle_minimum_of_an_ancestor_yields_to_the_first_child(void **state)
+static void an_idle_minimum_of_an_ancestor_yields_to_the_first_child(void **)
 {
-    (void)state;
     DEPLOY("child", .memory = 100);
     DEPLOY("parent", .memory = 300, .min = 2, .calls = {{"child"}});
     user_calls("parent", NULL);
@@ -140,9 +132,8 @@ static void an_idle_minimum_of_an_ancestor_yields_to_the_first_child(void **stat
     assert_false(said("deadlock"));
 }
 
-static void a_child_does_not_wait_for_the_capacity_of_its_own_parent(void **state)
+static void a_child_does_not_wait_for_the_capacity_of_its_own_parent(void **)
 {
-    (void)state;
     DEPLOY("child", .memory = 600, .priority = 8);
     DEPLOY("parent", .memory = 300, .calls = {{"child"}});
     DEPLOY("busy", .memory = 300, .priority = HIGH);
@@ -152,9 +143,8 @@ static void a_child_does_not_wait_for_the_capacity_of_its_own_parent(void **stat
     assert_null(running("parent")->instance->paused_for);
 }
 
-static void old_instances_do_not_keep_the_capacity_of_the_callee_for_an_unmet_minimum(void **state)
+static void old_instances_do_not_keep_the_capacity_of_the_callee_for_an_unmet_minimum(void **)
 {
-    (void)state;
     DEPLOY("child", .memory = 500);
     DEPLOY("parent", .memory = 400, .min = 3, .calls = {{"child"}});
     settle();
@@ -168,9 +158,8 @@ static void old_instances_do_not_keep_the_capacity_of_the_callee_for_an_unmet_mi
 }
 
 /* front's minimum has the whole CPU quota, and the tree runs on what its parents lend. */
-static void a_small_cpu_quota_does_not_give_the_memory_of_a_leaf_to_a_middle(void **state)
+static void a_small_cpu_quota_does_not_give_the_memory_of_a_leaf_to_a_middle(void **)
 {
-    (void)state;
     set("namespace.default.cpu", "500m");
     set("namespace.default.memory", "260");
     DEPLOY("leaf", .cpu = 500, .memory = 60);
@@ -187,9 +176,8 @@ static void a_small_cpu_quota_does_not_give_the_memory_of_a_leaf_to_a_middle(voi
     assert_non_null(running("leaf"));
 }
 
-static void a_parent_is_replaced_although_its_callee_runs_on_the_quota_that_it_lends(void **state)
+static void a_parent_is_replaced_although_its_callee_runs_on_the_quota_that_it_lends(void **)
 {
-    (void)state;
     set("namespace.default.cpu", "500m");
     DEPLOY("child", .cpu = 500);
     DEPLOY("parent", .cpu = 250, .min = 1, .calls = {{"child"}});
@@ -205,9 +193,8 @@ static void a_parent_is_replaced_although_its_callee_runs_on_the_quota_that_it_l
     assert_int_equal(function_state_find(w->core, "parent")->side->ready, 1);
 }
 
-static void a_parent_is_replaced_although_the_callee_of_another_borrows_its_quota(void **state)
+static void a_parent_is_replaced_although_the_callee_of_another_borrows_its_quota(void **)
 {
-    (void)state;
     set("namespace.default.cpu", "1200m");
     DEPLOY("child");
     DEPLOY("other", .cpu = 500);
@@ -225,9 +212,8 @@ static void a_parent_is_replaced_although_the_callee_of_another_borrows_its_quot
     assert_non_null(function_state_find(w->core, "parent")->claim.target);
 }
 
-static void a_parent_is_replaced_in_place_while_its_callee_is_busy(void **state)
+static void a_parent_is_replaced_in_place_while_its_callee_is_busy(void **)
 {
-    (void)state;
     DEPLOY("leaf", .memory = 300, .min = 1);
     DEPLOY("middle", .memory = 300, .calls = {{"leaf"}});
     DEPLOY("front", .memory = 300, .min = 1, .calls = {{"middle"}});
@@ -240,9 +226,8 @@ static void a_parent_is_replaced_in_place_while_its_callee_is_busy(void **state)
     assert_int_equal(function_state_find(w->core, "front")->side->ready, 1);
 }
 
-static void the_replacement_of_a_parent_does_not_evict_a_callee_that_starts(void **state)
+static void the_replacement_of_a_parent_does_not_evict_a_callee_that_starts(void **)
 {
-    (void)state;
     set("namespace.default.cpu", "500m");
     slow = 7;
     DEPLOY("child", 7, .cpu = 500);
@@ -255,9 +240,8 @@ static void the_replacement_of_a_parent_does_not_evict_a_callee_that_starts(void
     assert_int_equal(w->core->stats.instances_stopped, 0);
 }
 
-static void busy_parents_at_their_quota_are_replaced_one_by_one(void **state)
+static void busy_parents_at_their_quota_are_replaced_one_by_one(void **)
 {
-    (void)state;
     set("namespace.default.memory", "700");
     DEPLOY("child", .memory = 100);
     DEPLOY("parent", .memory = 200, .calls = {{"child"}});
@@ -285,9 +269,8 @@ static void two_parents_lose_headroom(uint32_t retries)
     calls(first->next->attempts, "child");
 }
 
-static void a_durable_parent_is_interrupted_for_a_child_that_has_lost_its_headroom(void **state)
+static void a_durable_parent_is_interrupted_for_a_child_that_has_lost_its_headroom(void **)
 {
-    (void)state;
     two_parents_lose_headroom(1);
     assert_non_null(running("child"));
     assert_int_equal(instances("parent"), 1);
@@ -295,18 +278,16 @@ static void a_durable_parent_is_interrupted_for_a_child_that_has_lost_its_headro
     assert_int_equal(function_state_find(w->core, "parent")->jobs->waiting, 1);
 }
 
-static void a_parent_without_retries_gets_the_error_instead(void **state)
+static void a_parent_without_retries_gets_the_error_instead(void **)
 {
-    (void)state;
     two_parents_lose_headroom(0);
     assert_true(said("deadlock"));
     assert_int_equal(instances("parent"), 2);
 }
 
 /* The small parents can be interrupted, but only the end of the call frees enough. */
-static void interruptions_that_do_not_help_do_not_put_off_the_error(void **state)
+static void interruptions_that_do_not_help_do_not_put_off_the_error(void **)
 {
-    (void)state;
     enum { SMALL = 40 };
     w->spec.retries_max = 1;
     w->spec.queue_max = 2 * SMALL;
@@ -328,9 +309,8 @@ static void interruptions_that_do_not_help_do_not_put_off_the_error(void **state
     assert_true(said("deadlock"));
 }
 
-static void busy_descendants_count_against_a_new_parent(void **state)
+static void busy_descendants_count_against_a_new_parent(void **)
 {
-    (void)state;
     DEPLOY("leaf", .memory = 500);
     DEPLOY("middle", .memory = 200, .calls = {{"leaf"}});
     DEPLOY("front", .memory = 300, .calls = {{"middle"}});
@@ -343,9 +323,8 @@ static void busy_descendants_count_against_a_new_parent(void **state)
     assert_non_null(running("leaf"));
 }
 
-static void a_child_on_lent_cpu_stays_between_the_waits_of_its_parent(void **state)
+static void a_child_on_lent_cpu_stays_between_the_waits_of_its_parent(void **)
 {
-    (void)state;
     set("namespace.default.cpu", "100m");
     DEPLOY("child", .cpu = 100, .idle_ms = LONG_MS);
     DEPLOY("parent", .cpu = 100, .calls = {{"child"}});
@@ -364,9 +343,8 @@ static void a_child_on_lent_cpu_stays_between_the_waits_of_its_parent(void **sta
 }
 
 /* The root's children would keep both instances of "middle". */
-static void further_idle_descendants_count_against_a_new_parent(void **state)
+static void further_idle_descendants_count_against_a_new_parent(void **)
 {
-    (void)state;
     DEPLOY("leaf", .memory = 500);
     DEPLOY("middle", .memory = 200, .idle_ms = LONG_MS, .calls = {{"leaf"}});
     DEPLOY("front", .memory = 300, .calls = {{"middle"}});
@@ -396,18 +374,16 @@ static void second_parent_waits(void)
     assert_int_equal(instances("parent"), 1);
 }
 
-static void a_higher_priority_in_the_way_does_not_waive_headroom(void **state)
+static void a_higher_priority_in_the_way_does_not_waive_headroom(void **)
 {
-    (void)state;
     first_parent_runs();
     DEPLOY("other", .memory = 300, .priority = HIGH);
     user_calls("other", NULL);
     second_parent_waits();
 }
 
-static void a_canary_in_the_way_does_not_waive_headroom(void **state)
+static void a_canary_in_the_way_does_not_waive_headroom(void **)
 {
-    (void)state;
     first_parent_runs();
     DEPLOY("other", .memory = 300);
     DEPLOY("other", 2, .memory = 300, .canary = true);
@@ -415,9 +391,8 @@ static void a_canary_in_the_way_does_not_waive_headroom(void **state)
     second_parent_waits();
 }
 
-static void a_large_child_runs_on_the_quota_that_two_parents_lend(void **state)
+static void a_large_child_runs_on_the_quota_that_two_parents_lend(void **)
 {
-    (void)state;
     set("namespace.default.cpu", "550m");
     DEPLOY("small", .cpu = 50);
     DEPLOY("large", .cpu = 350);
@@ -430,9 +405,8 @@ static void a_large_child_runs_on_the_quota_that_two_parents_lend(void **state)
     assert_non_null(running("large"));
 }
 
-static void each_busy_callee_counts_against_the_quota_of_a_root(void **state)
+static void each_busy_callee_counts_against_the_quota_of_a_root(void **)
 {
-    (void)state;
     set("namespace.default.memory", "500");
     DEPLOY("leaf", .memory = 300);
     DEPLOY("middle", .memory = 100, .calls = {{"leaf"}});
@@ -448,9 +422,8 @@ static void each_busy_callee_counts_against_the_quota_of_a_root(void **state)
     assert_non_null(running("leaf"));
 }
 
-static void a_replaced_parent_counts_against_the_quota_while_it_runs(void **state)
+static void a_replaced_parent_counts_against_the_quota_while_it_runs(void **)
 {
-    (void)state;
     set("namespace.default.memory", "100");
     DEPLOY("child", .memory = 30);
     DEPLOY("parent", .memory = 30, .calls = {{"child"}});
@@ -464,9 +437,8 @@ static void a_replaced_parent_counts_against_the_quota_while_it_runs(void **stat
     assert_non_null(running("child"));
 }
 
-static void parents_leave_a_node_to_a_child_that_avoids_them(void **state)
+static void parents_leave_a_node_to_a_child_that_avoids_them(void **)
 {
-    (void)state;
     node_add(2);
     DEPLOY("parent", .memory = 400, .calls = {{"child"}});
     static struct text avoided = {"parent"};
@@ -481,9 +453,8 @@ static void parents_leave_a_node_to_a_child_that_avoids_them(void **state)
     assert_non_null(running("child"));
 }
 
-static void parents_with_gpu_shares_leave_a_device_to_their_child(void **state)
+static void parents_with_gpu_shares_leave_a_device_to_their_child(void **)
 {
-    (void)state;
     gpu_node_add(2, 2);
     w->spec.gpu_share_millis = 250;
     DEPLOY("child", .gpus = 1, .max = 1);
@@ -508,9 +479,8 @@ static void child_waits_for_busy(const char *child)
 }
 
 /* In another namespace the child stays below its parent, so it pauses nothing while it waits. */
-static void a_minimum_of_a_lower_priority_is_no_deadlock(void **state)
+static void a_minimum_of_a_lower_priority_is_no_deadlock(void **)
 {
-    (void)state;
     apply((struct command){.type = COMMAND_NAMESPACE_PUT,
                            .command_namespace_put = {.name = "shop", .owner = "user2"}});
     DEPLOY("shop/child", .memory = 600, .priority = HIGH - 1);
@@ -524,9 +494,8 @@ static void a_minimum_of_a_lower_priority_is_no_deadlock(void **state)
     child_waits_for_busy("shop/child");
 }
 
-static void a_draining_node_that_the_child_may_use_is_no_deadlock(void **state)
+static void a_draining_node_that_the_child_may_use_is_no_deadlock(void **)
 {
-    (void)state;
     DEPLOY("child", .memory = 600);
     DEPLOY("parent", .memory = 600, .calls = {{"child"}});
     DEPLOY("busy", .memory = 600);
@@ -539,9 +508,8 @@ static void a_draining_node_that_the_child_may_use_is_no_deadlock(void **state)
     child_waits_for_busy("child");
 }
 
-static void an_idle_instance_that_is_being_replaced_is_no_deadlock(void **state)
+static void an_idle_instance_that_is_being_replaced_is_no_deadlock(void **)
 {
-    (void)state;
     DEPLOY("child", .memory = 500);
     DEPLOY("parent", .memory = 300, .calls = {{"child"}});
     DEPLOY("other", 2, .memory = 300, .priority = HIGH);
@@ -561,9 +529,8 @@ static void an_idle_instance_that_is_being_replaced_is_no_deadlock(void **state)
 
 /* ---- Explanations ---- */
 
-static void why_names_a_caller_without_a_parent_as_an_instance(void **state)
+static void why_names_a_caller_without_a_parent_as_an_instance(void **)
 {
-    (void)state;
     DEPLOY("child");
     DEPLOY("parent", .calls = {{"child"}});
     user_calls("parent", NULL);

@@ -3,9 +3,8 @@
 
 /* ---- Evictions by parents ---- */
 
-static void parents_that_push_a_minimum_into_the_place_of_their_child_do_not_hang(void **state)
+static void parents_that_push_a_minimum_into_the_place_of_their_child_do_not_hang(void **)
 {
-    (void)state;
     w->spec.queue_max = 10;
     DEPLOY("kept", .memory = 300, .min = 1);
     DEPLOY("child", .memory = 600);
@@ -20,9 +19,8 @@ static void parents_that_push_a_minimum_into_the_place_of_their_child_do_not_han
     assert_true(attempt_on("child", 0) != NULL || said("deadlock"));
 }
 
-static void a_parent_evicts_others_beside_a_minimum_that_must_not_move(void **state)
+static void a_parent_evicts_others_beside_a_minimum_that_must_not_move(void **)
 {
-    (void)state;
     DEPLOY("kept", .memory = 300, .min = 1);
     DEPLOY("low", .memory = 700, .priority = 1, .min = 2);
     settle();
@@ -35,9 +33,8 @@ static void a_parent_evicts_others_beside_a_minimum_that_must_not_move(void **st
     assert_non_null(running("child"));
 }
 
-static void a_parent_moves_an_idle_minimum_rather_than_interrupt_work(void **state)
+static void a_parent_moves_an_idle_minimum_rather_than_interrupt_work(void **)
 {
-    (void)state;
     w->spec.retries_max = 1;
     DEPLOY("kept", .memory = 300, .min = 1);
     DEPLOY("low", .memory = 700, .priority = 1);
@@ -57,9 +54,8 @@ static void a_parent_moves_an_idle_minimum_rather_than_interrupt_work(void **sta
 }
 
 /* The second parent needs the place of `small` or `kept`. The child fits only beside `small`. */
-static void a_child_that_only_minimums_keep_out_waits_for_a_node(void **state)
+static void a_child_that_only_minimums_keep_out_waits_for_a_node(void **)
 {
-    (void)state;
     DEPLOY("small", .memory = 50, .min = 1);
     settle();
     DEPLOY("kept", .memory = 300, .min = 1);
@@ -81,9 +77,8 @@ static void a_child_that_only_minimums_keep_out_waits_for_a_node(void **state)
     assert_non_null(running("child"));
 }
 
-static void a_parent_evicts_many_minimums_at_once(void **state)
+static void a_parent_evicts_many_minimums_at_once(void **)
 {
-    (void)state;
     DEPLOY("kept", .memory = 50, .min = 20, .max = 40);
     settle();
     node_add(2);
@@ -101,9 +96,8 @@ static void a_parent_evicts_many_minimums_at_once(void **state)
 
 /* ---- Evictions during a start ---- */
 
-static void one_plan_does_not_evict_all_ready_instances_beside_a_start(void **state)
+static void one_plan_does_not_evict_all_ready_instances_beside_a_start(void **)
 {
-    (void)state;
     w->spec.queue_max = 100;
     DEPLOY("kept", 2, .memory = 400, .min = 1, .max = 3);
     scale_out("kept", 2);
@@ -122,9 +116,8 @@ static void one_plan_does_not_evict_all_ready_instances_beside_a_start(void **st
 /* ---- Evictions for both a quota and a node ---- */
 
 /* Either instance of `kept` frees the quota, but `large` may start only on the first node. */
-static void one_eviction_frees_the_quota_and_a_node(void **state)
+static void one_eviction_frees_the_quota_and_a_node(void **)
 {
-    (void)state;
     DEPLOY("kept", .memory = 600, .min = 1);
     kept_scales_to_a_second_node();
     start_on(1);
@@ -147,9 +140,8 @@ static void a_middle_idles_on_n1(uint32_t leaf_memory, uint32_t cpu)
     scale_out("child", 1);
 }
 
-static void a_parent_reaches_its_minimum_beside_an_idle_middle(void **state)
+static void a_parent_reaches_its_minimum_beside_an_idle_middle(void **)
 {
-    (void)state;
     a_middle_idles_on_n1(900, 0);
     node_add(2);
     start_on(2);
@@ -160,9 +152,8 @@ static void a_parent_reaches_its_minimum_beside_an_idle_middle(void **state)
     assert_int_equal(instances("parent"), 3);
 }
 
-static void parents_scale_out_although_a_minimum_has_the_cpu_of_their_middle(void **state)
+static void parents_scale_out_although_a_minimum_has_the_cpu_of_their_middle(void **)
 {
-    (void)state;
     const uint32_t cpu = (uint32_t)w->core->nodes->cpu_millis;
     a_middle_idles_on_n1(100, cpu / 2);
     DEPLOY("kept", .cpu = cpu / 4 * 3, .min = 1);

@@ -33,34 +33,30 @@ static void tree_finishes(void)
     assert_false(said("deadlock"));
 }
 
-static void parents_leave_the_node_for_the_child(void **state)
+static void parents_leave_the_node_for_the_child(void **)
 {
-    (void)state;
     tree_deploy(800, HIGH);
     assert_int_equal(parents_for_three_calls(), 1);
     tree_finishes();
 }
 
-static void parents_leave_the_quota_for_the_child(void **state)
+static void parents_leave_the_quota_for_the_child(void **)
 {
-    (void)state;
     quota_of_one_node();
     tree_deploy(800, HIGH);
     assert_int_equal(parents_for_three_calls(), 1);
     tree_finishes();
 }
 
-static void as_many_parents_start_as_fit_beside_the_child(void **state)
+static void as_many_parents_start_as_fit_beside_the_child(void **)
 {
-    (void)state;
     tree_deploy(600, HIGH);
     assert_int_equal(parents_for_three_calls(), 2);
     tree_finishes();
 }
 
-static void a_new_leader_leaves_the_node_for_the_child(void **state)
+static void a_new_leader_leaves_the_node_for_the_child(void **)
 {
-    (void)state;
     tree_deploy(800, HIGH);
     for (int k = 0; k < 3; k++) {
         user_spawns("parent");
@@ -73,9 +69,8 @@ static void a_new_leader_leaves_the_node_for_the_child(void **state)
     }
 }
 
-static void parents_leave_half_of_the_nodes_for_the_child(void **state)
+static void parents_leave_half_of_the_nodes_for_the_child(void **)
 {
-    (void)state;
     enum { NODES = WORLD_AGENTS_MAX, PARENTS = 30 };
     for (unsigned n = 2; n <= NODES; n++) {
         node_add(n);
@@ -93,16 +88,14 @@ static void parents_leave_half_of_the_nodes_for_the_child(void **state)
     }
 }
 
-static void parents_do_not_wait_for_a_child_that_cannot_preempt(void **state)
+static void parents_do_not_wait_for_a_child_that_cannot_preempt(void **)
 {
-    (void)state;
     tree_deploy(800, MEDIUM);
     assert_int_equal(parents_for_three_calls(), 3);
 }
 
-static void a_minimum_with_calls_does_not_keep_the_first_parent_waiting(void **state)
+static void a_minimum_with_calls_does_not_keep_the_first_parent_waiting(void **)
 {
-    (void)state;
     quota_of_one_node();
     tree_deploy(800, HIGH);
     DEPLOY("small");
@@ -112,9 +105,8 @@ static void a_minimum_with_calls_does_not_keep_the_first_parent_waiting(void **s
     tree_finishes();
 }
 
-static void a_second_function_waits_for_the_first_tree(void **state)
+static void a_second_function_waits_for_the_first_tree(void **)
 {
-    (void)state;
     tree_deploy(800, HIGH);
     DEPLOY("second", .memory = 200, .priority = LOW, .calls = {{"child"}});
     user_calls("parent", NULL);
@@ -125,9 +117,8 @@ static void a_second_function_waits_for_the_first_tree(void **state)
     assert_non_null(running("second"));
 }
 
-static void a_leaf_preempts_with_the_priority_of_the_middle_function(void **state)
+static void a_leaf_preempts_with_the_priority_of_the_middle_function(void **)
 {
-    (void)state;
     tree_deploy(700, LOW);
     DEPLOY("middle", .memory = 100, .priority = HIGH, .calls = {{"child"}});
     DEPLOY("parent", 2, .memory = 200, .priority = LOW, .calls = {{"middle"}});
@@ -137,9 +128,8 @@ static void a_leaf_preempts_with_the_priority_of_the_middle_function(void **stat
     assert_non_null(running("child"));
 }
 
-static void a_leaf_does_not_spare_a_minimum_to_wait_for_its_grandparent(void **state)
+static void a_leaf_does_not_spare_a_minimum_to_wait_for_its_grandparent(void **)
 {
-    (void)state;
     node_add(2);
     node_add(3);
     DEPLOY("kept", .memory = 600, .min = 1, .priority = MEDIUM);
@@ -156,9 +146,8 @@ static void a_leaf_does_not_spare_a_minimum_to_wait_for_its_grandparent(void **s
     assert_false(said("deadlock"));
 }
 
-static void parents_wait_for_a_leaf_of_another_namespace_only_if_it_can_preempt(void **state)
+static void parents_wait_for_a_leaf_of_another_namespace_only_if_it_can_preempt(void **)
 {
-    (void)state;
     apply((struct command){.type = COMMAND_NAMESPACE_PUT,
                            .command_namespace_put = {.name = "shop", .owner = "user2"}});
     DEPLOY("kept", .memory = 400, .min = 1, .priority = MEDIUM);
@@ -174,9 +163,8 @@ static void parents_wait_for_a_leaf_of_another_namespace_only_if_it_can_preempt(
 }
 
 /* The CPU of "busy" and the child exceeds the quota, whatever the parents do. */
-static void a_child_gets_capacity_or_the_error_once_its_cpu_quota_is_raised(void **state)
+static void a_child_gets_capacity_or_the_error_once_its_cpu_quota_is_raised(void **)
 {
-    (void)state;
     quota_of_one_node();
     set("namespace.default.cpu", "500m");
     tree_deploy(700, HIGH);
@@ -188,9 +176,8 @@ static void a_child_gets_capacity_or_the_error_once_its_cpu_quota_is_raised(void
     assert_true(attempt_on("child", 0) != NULL || said("deadlock"));
 }
 
-static void a_parent_is_interrupted_after_the_child_has_grown(void **state)
+static void a_parent_is_interrupted_after_the_child_has_grown(void **)
 {
-    (void)state;
     w->spec.retries_max = 1;
     tree_deploy(100, HIGH);
     user_spawns("parent");
@@ -203,9 +190,8 @@ static void a_parent_is_interrupted_after_the_child_has_grown(void **state)
     assert_non_null(running("child"));
 }
 
-static void a_rolling_update_ends_with_fewer_parents_than_the_minimum(void **state)
+static void a_rolling_update_ends_with_fewer_parents_than_the_minimum(void **)
 {
-    (void)state;
     tree_deploy(800, HIGH);
     for (unsigned revision = 2; revision <= 3; revision++) {
         DEPLOY("parent", revision, .memory = 200, .min = 2, .priority = LOW, .calls = {{"child"}});
@@ -215,10 +201,8 @@ static void a_rolling_update_ends_with_fewer_parents_than_the_minimum(void **sta
     }
 }
 
-static void
-a_busy_parent_that_the_child_outranks_does_not_keep_the_first_parent_waiting(void **state)
+static void a_busy_parent_that_the_child_outranks_does_not_keep_the_first_parent_waiting(void **)
 {
-    (void)state;
     tree_deploy(800, HIGH);
     DEPLOY("small");
     DEPLOY("web", .memory = 100, .priority = MEDIUM, .calls = {{"small"}});
@@ -226,9 +210,8 @@ a_busy_parent_that_the_child_outranks_does_not_keep_the_first_parent_waiting(voi
     assert_int_equal(parents_for_three_calls(), 1);
 }
 
-static void the_minimum_of_another_caller_counts_against_further_parents(void **state)
+static void the_minimum_of_another_caller_counts_against_further_parents(void **)
 {
-    (void)state;
     tree_deploy(600, HIGH);
     DEPLOY("second", .memory = 200, .min = 1, .priority = LOW, .calls = {{"child"}});
     settle();
@@ -236,9 +219,8 @@ static void the_minimum_of_another_caller_counts_against_further_parents(void **
     tree_finishes();
 }
 
-static void a_function_that_the_child_does_not_outrank_counts_against_further_parents(void **state)
+static void a_function_that_the_child_does_not_outrank_counts_against_further_parents(void **)
 {
-    (void)state;
     tree_deploy(600, HIGH);
     DEPLOY("busy", .memory = 200, .priority = HIGH);
     user_calls("busy", NULL);
@@ -257,31 +239,27 @@ static void child_waits_beside_a_busy_function(uint32_t min)
     calls(running("parent"), "child");
 }
 
-static void a_busy_higher_minimum_does_not_hide_a_deadlock(void **state)
+static void a_busy_higher_minimum_does_not_hide_a_deadlock(void **)
 {
-    (void)state;
     child_waits_beside_a_busy_function(1);
     assert_true(said("deadlock: child cannot start"));
 }
 
-static void a_busy_higher_minimum_does_not_hide_a_deadlock_in_the_quota(void **state)
+static void a_busy_higher_minimum_does_not_hide_a_deadlock_in_the_quota(void **)
 {
-    (void)state;
     quota_of_one_node();
     child_waits_beside_a_busy_function(1);
     assert_true(said("hold the quota of its namespace"));
 }
 
-static void a_child_waits_for_a_higher_priority_without_a_minimum(void **state)
+static void a_child_waits_for_a_higher_priority_without_a_minimum(void **)
 {
-    (void)state;
     child_waits_beside_a_busy_function(0);
     assert_false(said("deadlock"));
 }
 
-static void a_child_waits_for_the_cpu_of_a_busy_higher_minimum(void **state)
+static void a_child_waits_for_the_cpu_of_a_busy_higher_minimum(void **)
 {
-    (void)state;
     DEPLOY("child", .memory = 600);
     DEPLOY("parent", .memory = 600, .calls = {{"child"}});
     user_calls("parent", NULL);
@@ -298,9 +276,8 @@ static void a_child_waits_for_the_cpu_of_a_busy_higher_minimum(void **state)
     assert_non_null(running("child"));
 }
 
-static void a_canary_that_the_child_outranks_does_not_keep_the_first_parent_waiting(void **state)
+static void a_canary_that_the_child_outranks_does_not_keep_the_first_parent_waiting(void **)
 {
-    (void)state;
     DEPLOY("kept", .memory = 300, .min = 1);
     DEPLOY("kept", 2, .memory = 300, .min = 1, .canary = true);
     DEPLOY("child", .memory = 800, .priority = HIGH);
@@ -312,9 +289,8 @@ static void a_canary_that_the_child_outranks_does_not_keep_the_first_parent_wait
     assert_int_equal(parents_for_three_calls(), 1);
 }
 
-static void a_child_that_would_not_fit_without_its_parent_stays_queued(void **state)
+static void a_child_that_would_not_fit_without_its_parent_stays_queued(void **)
 {
-    (void)state;
     DEPLOY("busy", .memory = 400, .min = 1, .priority = HIGH);
     DEPLOY("child", .memory = 700);
     DEPLOY("parent", .memory = 400, .calls = {{"child"}});
@@ -327,9 +303,8 @@ static void a_child_that_would_not_fit_without_its_parent_stays_queued(void **st
     assert_non_null(running("child"));
 }
 
-static void a_busy_minimum_that_the_leaf_will_outrank_is_no_deadlock(void **state)
+static void a_busy_minimum_that_the_leaf_will_outrank_is_no_deadlock(void **)
 {
-    (void)state;
     DEPLOY("busy", .memory = 300, .min = 1, .max = 1, .priority = MEDIUM);
     DEPLOY("leaf", .memory = 600, .priority = LOW);
     DEPLOY("middle", .memory = 100, .calls = {{"leaf"}});

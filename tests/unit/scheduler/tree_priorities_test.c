@@ -4,9 +4,8 @@
 #include "scheduler/core/scaling/quotas.h"
 #include "scheduler/core/scaling/scale.h"
 
-static void a_child_does_not_interrupt_its_durable_parent(void **state)
+static void a_child_does_not_interrupt_its_durable_parent(void **)
 {
-    (void)state;
     DEPLOY("child", .memory = 600, .priority = HIGH);
     DEPLOY("parent", .memory = 600, .calls = {{"child"}});
     user_spawns("parent");
@@ -15,9 +14,8 @@ static void a_child_does_not_interrupt_its_durable_parent(void **state)
     assert_true(said("deadlock: child cannot start"));
 }
 
-static void awaited_children_pass_a_hold_by_priority(void **state)
+static void awaited_children_pass_a_hold_by_priority(void **)
 {
-    (void)state;
     DEPLOY("child", .max = 1);
     DEPLOY("parent", .calls = {{"child"}});
     user_spawns("parent");
@@ -31,9 +29,8 @@ static void awaited_children_pass_a_hold_by_priority(void **state)
     assert_int_equal(id_compare(running("child")->id, low), 0);
 }
 
-static void a_minimum_stays_when_lent_quota_is_taken_back(void **state)
+static void a_minimum_stays_when_lent_quota_is_taken_back(void **)
 {
-    (void)state;
     set("namespace.default.cpu", "300m");
     DEPLOY("child", .cpu = 100, .max = 1);
     DEPLOY("parent", .cpu = 100, .min = 1, .priority = HIGH, .calls = {{"child"}});
@@ -65,26 +62,23 @@ static void child_passes_a_grant_of_the_quota(void)
     calls(running("parent"), "child");
 }
 
-static void the_holder_of_a_quota_evicts_no_more_until_it_has_a_node(void **state)
+static void the_holder_of_a_quota_evicts_no_more_until_it_has_a_node(void **)
 {
-    (void)state;
     slow = 7;
     child_passes_a_grant_of_the_quota();
     assert_int_equal(w->core->stats.instances_stopped, 1);
 }
 
-static void the_child_of_a_paused_parent_passes_a_grant_of_the_quota(void **state)
+static void the_child_of_a_paused_parent_passes_a_grant_of_the_quota(void **)
 {
-    (void)state;
     child_passes_a_grant_of_the_quota();
     finish(running("child"));
     finish(running("parent"));
     assert_non_null(running("large"));
 }
 
-static void the_child_of_a_paused_parent_evicts_despite_a_grant_of_the_quota(void **state)
+static void the_child_of_a_paused_parent_evicts_despite_a_grant_of_the_quota(void **)
 {
-    (void)state;
     set("namespace.default.cpu", "1");
     DEPLOY("child", .cpu = 900);
     DEPLOY("parent", .cpu = 100, .memory = 300, .calls = {{"child"}});
@@ -105,9 +99,8 @@ static void the_child_of_a_paused_parent_evicts_despite_a_grant_of_the_quota(voi
 }
 
 /* The child does not inherit the priority with which the parent could evict the minimum. */
-static void a_minimum_counts_against_a_parent_whose_child_is_in_another_namespace(void **state)
+static void a_minimum_counts_against_a_parent_whose_child_is_in_another_namespace(void **)
 {
-    (void)state;
     apply((struct command){.type = COMMAND_NAMESPACE_PUT,
                            .command_namespace_put = {.name = "shop", .owner = "user2"}});
     DEPLOY("shop/kept", .memory = 300, .min = 1);
@@ -119,9 +112,8 @@ static void a_minimum_counts_against_a_parent_whose_child_is_in_another_namespac
 }
 
 /* The child keeps its inherited priority for the instance that it has, but not for its minimum. */
-static void a_callee_does_not_start_its_minimum_in_the_grant_of_a_higher_priority(void **state)
+static void a_callee_does_not_start_its_minimum_in_the_grant_of_a_higher_priority(void **)
 {
-    (void)state;
     DEPLOY("child", .memory = 200, .priority = 1, .min = 3);
     DEPLOY("parent", .memory = 100, .priority = HIGH, .calls = {{"child"}});
     DEPLOY("large", .memory = 600, .priority = 6);
@@ -138,9 +130,8 @@ static void a_callee_does_not_start_its_minimum_in_the_grant_of_a_higher_priorit
     assert_int_equal(w->core->stats.instances_stopped, 2);
 }
 
-static void a_callee_with_more_instances_keeps_those_that_its_parents_need(void **state)
+static void a_callee_with_more_instances_keeps_those_that_its_parents_need(void **)
 {
-    (void)state;
     DEPLOY("child", .memory = 200, .priority = 1, .min = 3);
     DEPLOY("parent", .memory = 100, .priority = HIGH, .calls = {{"child"}});
     DEPLOY("large", .memory = 800, .priority = 6);
@@ -150,9 +141,8 @@ static void a_callee_with_more_instances_keeps_those_that_its_parents_need(void 
     assert_int_equal(w->core->stats.instances_stopped, 0);
 }
 
-static void the_own_calls_of_a_callee_preempt_a_parent_of_a_lower_priority(void **state)
+static void the_own_calls_of_a_callee_preempt_a_parent_of_a_lower_priority(void **)
 {
-    (void)state;
     DEPLOY("child", .memory = 600, .priority = 8);
     DEPLOY("parent", .memory = 300, .calls = {{"child"}});
     DEPLOY("busy", .memory = 300, .priority = HIGH);
@@ -186,22 +176,19 @@ static void child_passes_a_claim_that_has_not_paused_its_parent(void)
     child->awaited = (struct awaited){};
 }
 
-static void a_first_child_passes_a_reservation_that_waits_for_its_parent(void **state)
+static void a_first_child_passes_a_reservation_that_waits_for_its_parent(void **)
 {
-    (void)state;
     child_passes_a_claim_that_has_not_paused_its_parent();
 }
 
-static void a_first_child_passes_a_grant_of_the_quota_whose_holder_waits_for_a_node(void **state)
+static void a_first_child_passes_a_grant_of_the_quota_whose_holder_waits_for_a_node(void **)
 {
-    (void)state;
     set("namespace.default.memory", "1250");
     child_passes_a_claim_that_has_not_paused_its_parent();
 }
 
-static void only_a_higher_priority_makes_a_deploy_give_up_a_second_instance(void **state)
+static void only_a_higher_priority_makes_a_deploy_give_up_a_second_instance(void **)
 {
-    (void)state;
     DEPLOY("deployed");
     DEPLOY("child");
     DEPLOY("urgent", .priority = HIGH);
@@ -217,9 +204,8 @@ static void only_a_higher_priority_makes_a_deploy_give_up_a_second_instance(void
     scope_release(quota);
 }
 
-static void a_deploy_goes_on_if_woken_instances_take_its_cpu(void **state)
+static void a_deploy_goes_on_if_woken_instances_take_its_cpu(void **)
 {
-    (void)state;
     DEPLOY("deployed", .cpu = WORLD_CPU);
     DEPLOY("woken", .cpu = 100);
     user_calls("woken", NULL);
@@ -230,9 +216,8 @@ static void a_deploy_goes_on_if_woken_instances_take_its_cpu(void **state)
     assert_false(f->replacing);
 }
 
-static void a_child_does_not_borrow_the_quota_that_was_freed_for_another(void **state)
+static void a_child_does_not_borrow_the_quota_that_was_freed_for_another(void **)
 {
-    (void)state;
     set("namespace.default.cpu", "600m");
     DEPLOY("child", .cpu = 100);
     DEPLOY("parent", .cpu = 300, .calls = {{"child"}});
@@ -247,9 +232,8 @@ static void a_child_does_not_borrow_the_quota_that_was_freed_for_another(void **
     scope_release(&child->space->scope);
 }
 
-static void a_function_whose_start_was_evicted_waits_a_second(void **state)
+static void a_function_whose_start_was_evicted_waits_a_second(void **)
 {
-    (void)state;
     slow = 7;
     DEPLOY("low", 7, .memory = 600, .priority = 1, .min = 1);
     DEPLOY("high", .memory = 600);
@@ -268,9 +252,8 @@ static void a_function_whose_start_was_evicted_waits_a_second(void **state)
     assert_int_equal(low->side->starting, 1);
 }
 
-static void a_parent_does_not_evict_the_minimum_that_it_needs_as_its_callee(void **state)
+static void a_parent_does_not_evict_the_minimum_that_it_needs_as_its_callee(void **)
 {
-    (void)state;
     apply((struct command){.type = COMMAND_NAMESPACE_PUT,
                            .command_namespace_put = {.name = "shop", .owner = "user2"}});
     DEPLOY("shop/child", .memory = 400, .min = 1);
@@ -280,9 +263,8 @@ static void a_parent_does_not_evict_the_minimum_that_it_needs_as_its_callee(void
     assert_int_equal(w->core->stats.instances_stopped, 0);
 }
 
-static void a_child_does_not_interrupt_a_parent_that_does_not_wait_for_it_yet(void **state)
+static void a_child_does_not_interrupt_a_parent_that_does_not_wait_for_it_yet(void **)
 {
-    (void)state;
     DEPLOY("child", .cpu = WORLD_CPU, .priority = HIGH);
     DEPLOY("parent", .cpu = WORLD_CPU, .calls = {{"child"}});
     user_spawns("parent");
@@ -298,9 +280,8 @@ static void a_child_does_not_interrupt_a_parent_that_does_not_wait_for_it_yet(vo
 }
 
 /* urgent waits for a node, and its child needs the part of the quota that small has. */
-static void a_minimum_is_evicted_for_a_child_only_once_that_is_called(void **state)
+static void a_minimum_is_evicted_for_a_child_only_once_that_is_called(void **)
 {
-    (void)state;
     apply((struct command){.type = COMMAND_NAMESPACE_PUT,
                            .command_namespace_put = {.name = "shop", .owner = "user2"}});
     set("namespace.default.memory", "1000");
@@ -321,9 +302,8 @@ static void a_minimum_is_evicted_for_a_child_only_once_that_is_called(void **sta
 }
 
 /* The root would only run again, and ask for the same leaf. */
-static void a_leaf_that_is_not_awaited_yet_spares_the_caller_of_its_parent(void **state)
+static void a_leaf_that_is_not_awaited_yet_spares_the_caller_of_its_parent(void **)
 {
-    (void)state;
     DEPLOY("leaf", .memory = 400, .priority = HIGH);
     DEPLOY("middle", .memory = 400, .calls = {{"leaf"}});
     DEPLOY("root", .memory = 400, .calls = {{"middle"}});

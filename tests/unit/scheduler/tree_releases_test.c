@@ -36,17 +36,15 @@ static void canaries_fill_the_node(void)
     assert_int_equal(function_state_find(w->core, "leaf")->canary->ready, 1);
 }
 
-static void an_idle_canary_yields_to_a_child_of_the_old_side(void **state)
+static void an_idle_canary_yields_to_a_child_of_the_old_side(void **)
 {
-    (void)state;
     canaries_fill_the_node();
     calls(running("front"), "leaf");
     assert_non_null(attempt_on("leaf", 1));
 }
 
-static void an_idle_canary_yields_also_while_it_is_promoted(void **state)
+static void an_idle_canary_yields_also_while_it_is_promoted(void **)
 {
-    (void)state;
     canaries_fill_the_node();
     admin("release.promote", NULL);
     calls(running("front"), "leaf");
@@ -59,9 +57,8 @@ static void an_idle_canary_yields_also_while_it_is_promoted(void **state)
     assert_null(function_state_find(w->core, "front")->canary);
 }
 
-static void an_awaited_old_side_starts_before_its_canary(void **state)
+static void an_awaited_old_side_starts_before_its_canary(void **)
 {
-    (void)state;
     DEPLOY("child", .memory = 300);
     DEPLOY("parent", .memory = 300, .calls = {{"child"}});
     DEPLOY("busy", .memory = 600, .priority = HIGH, .idle_ms = 1);
@@ -76,9 +73,8 @@ static void an_awaited_old_side_starts_before_its_canary(void **state)
     assert_int_equal(function_state_find(w->core, "child")->instances->side->id.v[0], 1);
 }
 
-static void a_canary_does_not_count_against_the_quota_of_a_first_child(void **state)
+static void a_canary_does_not_count_against_the_quota_of_a_first_child(void **)
 {
-    (void)state;
     set("namespace.default.memory", "60");
     application_deploy(1, 1, 30, false);
     user_calls("front", NULL);
@@ -89,9 +85,8 @@ static void a_canary_does_not_count_against_the_quota_of_a_first_child(void **st
     assert_non_null(running("leaf"));
 }
 
-static void a_child_of_the_old_side_evicts_by_its_inherited_priority_beside_a_canary(void **state)
+static void a_child_of_the_old_side_evicts_by_its_inherited_priority_beside_a_canary(void **)
 {
-    (void)state;
     DEPLOY("child", .memory = 300);
     DEPLOY("parent", .memory = 300, .priority = HIGH, .calls = {{"child"}});
     DEPLOY("other", .memory = 300, .min = 1);
@@ -123,17 +118,15 @@ static void a_canary_root_runs_without_its_leaf(void)
     forget_lines(w);
 }
 
-static void a_free_slot_of_the_old_side_does_not_hide_a_deadlock_of_the_canary(void **state)
+static void a_free_slot_of_the_old_side_does_not_hide_a_deadlock_of_the_canary(void **)
 {
-    (void)state;
     a_canary_root_runs_without_its_leaf();
     calls(attempt_on("front", 2), "leaf");
     assert_true(said("deadlock: leaf cannot start"));
 }
 
-static void a_busy_old_side_does_not_hide_a_deadlock_of_a_spawned_canary(void **state)
+static void a_busy_old_side_does_not_hide_a_deadlock_of_a_spawned_canary(void **)
 {
-    (void)state;
     a_canary_root_runs_without_its_leaf();
     user_calls("leaf", "01");
     user_calls("leaf", "01"); /* The sides take turns to ask for an instance. */
@@ -143,9 +136,8 @@ static void a_busy_old_side_does_not_hide_a_deadlock_of_a_spawned_canary(void **
 }
 
 /* The parent keeps out the rest of the old side's minimum, but not the smaller canary. */
-static void a_canary_child_waits_for_work_that_ends(void **state)
+static void a_canary_child_waits_for_work_that_ends(void **)
 {
-    (void)state;
     DEPLOY("other", .memory = 200, .priority = HIGH, .idle_ms = 1);
     user_calls("other", NULL);
     DEPLOY("leaf", 1, .memory = 350, .min = 2, .application = 1);
@@ -167,9 +159,8 @@ static void a_canary_child_waits_for_work_that_ends(void **state)
     assert_non_null(attempt_on("leaf", 2));
 }
 
-static void an_idle_old_side_does_not_hide_a_deadlock_at_scaling_max(void **state)
+static void an_idle_old_side_does_not_hide_a_deadlock_at_scaling_max(void **)
 {
-    (void)state;
     DEPLOY("tree", .min = 1, .max = 1, .calls = {{"tree"}});
     settle();
     DEPLOY("tree", 2, .min = 1, .max = 1, .calls = {{"tree"}}, .canary = true);
@@ -180,9 +171,8 @@ static void an_idle_old_side_does_not_hide_a_deadlock_at_scaling_max(void **stat
 }
 
 /* core_check, in settle, compares each instance's watch with the time that is due. */
-static void a_release_ends_beside_an_instance_of_an_unchanged_member(void **state)
+static void a_release_ends_beside_an_instance_of_an_unchanged_member(void **)
 {
-    (void)state;
     application_deploy(1, 1, 100, false);
     user_calls("front", NULL);
     calls(running("front"), "leaf");
@@ -196,9 +186,8 @@ static void a_release_ends_beside_an_instance_of_an_unchanged_member(void **stat
     assert_int_equal(function_of("front")->release->record.state, RELEASE_DONE);
 }
 
-static void a_rollback_includes_a_function_whose_starts_had_failed(void **state)
+static void a_rollback_includes_a_function_whose_starts_had_failed(void **)
 {
-    (void)state;
     broken = 11;
     application_deploy(1, 11, 100, false);
     user_calls("leaf", NULL);
@@ -210,9 +199,8 @@ static void a_rollback_includes_a_function_whose_starts_had_failed(void **state)
 }
 
 /* A restarted agent reports a former leader's attempt without its side. */
-static void an_adopted_root_keeps_the_side_of_its_children(void **state)
+static void an_adopted_root_keeps_the_side_of_its_children(void **)
 {
-    (void)state;
     application_deploy(1, 1, 100, false);
     DEPLOY("leaf", 2, .memory = 100, .application = 2, .canary = true);
     DEPLOY("front", 1, .memory = 100, .calls = {{"leaf"}}, .application = 2, .functions = 2,
@@ -230,9 +218,8 @@ static void an_adopted_root_keeps_the_side_of_its_children(void **state)
     assert_non_null(attempt_on("leaf", 2));
 }
 
-static void why_names_scaling_max_for_children_of_the_old_side(void **state)
+static void why_names_scaling_max_for_children_of_the_old_side(void **)
 {
-    (void)state;
     DEPLOY("leaf", .max = 1, .application = 1);
     DEPLOY("front", .calls = {{"leaf"}}, .application = 1, .functions = 2);
     user_calls("front", NULL);

@@ -72,9 +72,8 @@ static void expect_free_retry(void)
 
 /* ---- Timeouts that use no retry ---- */
 
-static void a_parent_outlasts_a_long_queue(void **state)
+static void a_parent_outlasts_a_long_queue(void **)
 {
-    (void)state;
     const struct id128 child = parent_awaits_the_busy_model(1);
     for (int k = 0; k < 2 * QUEUED_CHILDREN_REPEATS_MAX; k++) {
         parent_times_out();
@@ -89,9 +88,8 @@ static void a_parent_outlasts_a_long_queue(void **state)
     assert_int_equal(parent->state, INVOCATION_DONE);
 }
 
-static void a_queued_grandchild_costs_no_retry(void **state)
+static void a_queued_grandchild_costs_no_retry(void **)
 {
-    (void)state;
     model_is_busy();
     DEPLOY("middle", .calls = {{"model"}});
     parent_starts("middle", 1);
@@ -101,9 +99,8 @@ static void a_queued_grandchild_costs_no_retry(void **state)
     expect_free_retry();
 }
 
-static void a_child_that_has_started_late_costs_no_retry(void **state)
+static void a_child_that_has_started_late_costs_no_retry(void **)
 {
-    (void)state;
     (void)parent_awaits_the_busy_model(1);
     settle_for(TIMEOUT_MS / 2);
     finish(running("model"));
@@ -111,9 +108,8 @@ static void a_child_that_has_started_late_costs_no_retry(void **state)
     expect_free_retry();
 }
 
-static void a_child_that_is_queued_only_at_the_end_costs_no_retry(void **state)
+static void a_child_that_is_queued_only_at_the_end_costs_no_retry(void **)
 {
-    (void)state;
     model_is_busy();
     parent_starts("model", 1);
     world_run(w, TIMEOUT_MS - SETTLE_MS - 1000);
@@ -122,9 +118,8 @@ static void a_child_that_is_queued_only_at_the_end_costs_no_retry(void **state)
     expect_free_retry();
 }
 
-static void a_child_that_waits_for_capacity_costs_no_retry(void **state)
+static void a_child_that_waits_for_capacity_costs_no_retry(void **)
 {
-    (void)state;
     DEPLOY("train", .memory = 600);
     DEPLOY("model", .memory = 600);
     user_spawns("train");
@@ -134,17 +129,15 @@ static void a_child_that_waits_for_capacity_costs_no_retry(void **state)
     expect_free_retry();
 }
 
-static void a_timeout_that_the_agent_does_not_report_costs_no_retry(void **state)
+static void a_timeout_that_the_agent_does_not_report_costs_no_retry(void **)
 {
-    (void)state;
     (void)parent_awaits_the_busy_model(1);
     settle_for(TIMEOUT_MS + 4 * SETTLE_MS);
     expect_free_retry();
 }
 
-static void a_timeout_right_after_a_leader_change_costs_no_retry(void **state)
+static void a_timeout_right_after_a_leader_change_costs_no_retry(void **)
 {
-    (void)state;
     (void)parent_awaits_the_busy_model(1);
     parent->running->attempt_term--;
     leader_change();
@@ -153,9 +146,8 @@ static void a_timeout_right_after_a_leader_change_costs_no_retry(void **state)
     expect_free_retry();
 }
 
-static void a_timeout_without_a_leader_costs_no_retry(void **state)
+static void a_timeout_without_a_leader_costs_no_retry(void **)
 {
-    (void)state;
     (void)parent_awaits_the_busy_model(1);
     world_follow(w, "");
     world_lead(w, WORLD_TERM);
@@ -167,26 +159,23 @@ static void a_timeout_without_a_leader_costs_no_retry(void **state)
 
 /* ---- Timeouts that count ---- */
 
-static void a_short_queue_does_not_excuse_a_slow_child(void **state)
+static void a_short_queue_does_not_excuse_a_slow_child(void **)
 {
-    (void)state;
     (void)parent_awaits_the_busy_model(1);
     finish(running("model"));
     parent_times_out();
     expect_parent(1, "");
 }
 
-static void an_error_beside_a_queued_child_uses_a_retry(void **state)
+static void an_error_beside_a_queued_child_uses_a_retry(void **)
 {
-    (void)state;
     (void)parent_awaits_the_busy_model(1);
     result_send_as(running("parent"), STATUS_FAILED);
     expect_parent(1, "");
 }
 
-static void a_parent_without_retries_runs_once(void **state)
+static void a_parent_without_retries_runs_once(void **)
 {
-    (void)state;
     (void)parent_awaits_the_busy_model(0);
     parent_times_out();
     expect_parent(1, "its children were queued");
@@ -201,24 +190,21 @@ static void model_never_starts(void)
     expect_parent(1, "its children were queued for a function that cannot start");
 }
 
-static void a_child_that_fits_no_node_uses_a_retry(void **state)
+static void a_child_that_fits_no_node_uses_a_retry(void **)
 {
-    (void)state;
     DEPLOY("model", .memory = 2 * WORLD_MEMORY);
     model_never_starts();
 }
 
-static void a_child_that_exceeds_the_quota_uses_a_retry(void **state)
+static void a_child_that_exceeds_the_quota_uses_a_retry(void **)
 {
-    (void)state;
     DEPLOY("model", .memory = 600);
     set("namespace.default.memory", "500");
     model_never_starts();
 }
 
-static void a_child_whose_starts_fail_uses_a_retry(void **state)
+static void a_child_whose_starts_fail_uses_a_retry(void **)
 {
-    (void)state;
     broken = 7;
     DEPLOY("model", 7);
     model_never_starts();
@@ -231,9 +217,8 @@ static void expect_death_after_the_free_attempts(void)
     assert_int_equal(parent->attempts, QUEUED_CHILDREN_REPEATS_MAX + 2);
 }
 
-static void a_parent_that_spawns_other_children_in_each_attempt_ends(void **state)
+static void a_parent_that_spawns_other_children_in_each_attempt_ends(void **)
 {
-    (void)state;
     model_is_busy();
     parent_starts("model", 1);
     for (int k = 0; k < QUEUED_CHILDREN_REPEATS_MAX + 2; k++) {
@@ -243,9 +228,8 @@ static void a_parent_that_spawns_other_children_in_each_attempt_ends(void **stat
     expect_death_after_the_free_attempts();
 }
 
-static void a_parent_whose_child_a_minimum_keeps_out_ends(void **state)
+static void a_parent_whose_child_a_minimum_keeps_out_ends(void **)
 {
-    (void)state;
     DEPLOY("kept", .memory = 600, .min = 1);
     DEPLOY("model", .memory = 600);
     parent_starts("model", 1);
@@ -259,9 +243,8 @@ static void a_parent_whose_child_a_minimum_keeps_out_ends(void **state)
 
 /* ---- Calls ---- */
 
-static void the_timeout_of_a_call_names_its_queued_children(void **state)
+static void the_timeout_of_a_call_names_its_queued_children(void **)
 {
-    (void)state;
     model_is_busy();
     DEPLOY("parent", .timeout_ms = TIMEOUT_MS, .calls = {{"model"}});
     user_calls("parent", NULL);
@@ -270,9 +253,8 @@ static void the_timeout_of_a_call_names_its_queued_children(void **state)
     assert_true(said("TIMEOUT ; its children were queued\n"));
 }
 
-static void fewer_parents_run_after_their_calls_were_queued(void **state)
+static void fewer_parents_run_after_their_calls_were_queued(void **)
 {
-    (void)state;
     enum { PARENTS = 6 };
     model_is_busy();
     parent_starts("model", 1);

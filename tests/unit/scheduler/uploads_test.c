@@ -28,35 +28,26 @@ __typeof__(session_reply) __wrap_session_reply;
 __typeof__(session_reply_detail) __wrap_session_reply_detail;
 
 /* The world's time lies before that of any file that the store writes or renews. */
-struct core_time __wrap_server_now(const struct server *s)
+struct core_time __wrap_server_now(const struct server *)
 {
-    (void)s;
     return f.world->now;
 }
 
-void __wrap_session_send(struct server *s, struct session *to, const struct message *m)
+void __wrap_session_send(struct server *, struct session *, const struct message *m)
 {
-    (void)s;
-    (void)to;
     assert_int_equal(m->type, MESSAGE_CHUNK_MISSING);
     f.code = m->chunk_missing.digests.size == 0 ? STATUS_OK : STATUS_NOT_FOUND;
 }
 
-void __wrap_session_reply(struct server *s, struct session *to, uint64_t request,
+void __wrap_session_reply(struct server *, struct session *, uint64_t request,
                           enum status_code code, const char *text)
 {
-    (void)s;
-    (void)to;
     note_done(&f.code, status_of(code), text, request);
 }
 
-void __wrap_session_reply_detail(struct server *s, uint64_t handle, uint64_t request,
-                                 struct status status, const char *text, uint64_t index,
-                                 struct bytes detail)
+void __wrap_session_reply_detail(struct server *s, uint64_t, uint64_t request, struct status status,
+                                 const char *text, uint64_t, struct bytes)
 {
-    (void)handle;
-    (void)index;
-    (void)detail;
     __wrap_session_reply(s, NULL, request, status.code, text);
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
@@ -129,9 +120,8 @@ static enum status_code chunk_put(struct world *w, const char *space, unsigned n
     return f.code;
 }
 
-static enum status_code chunk_query(struct world *w, const char *space, unsigned n)
+static enum status_code chunk_query(struct world *, const char *space, unsigned n)
 {
-    (void)w;
     const struct digest d = chunk_n(space, n).digest;
     chunks_receive(
         &f.server, &f.user,
@@ -230,9 +220,8 @@ static void no_more_is_renewed_than_the_namespace_may_have(void **state)
 /* ---- Deploys ---- */
 
 /* OK: the deploy is in progress. */
-static enum status_code deploy_begin(struct world *w, const char *space, unsigned n)
+static enum status_code deploy_begin(struct world *, const char *space, unsigned n)
 {
-    (void)w;
     const struct digest d = chunk_n("shop", 0).digest;
     struct function_spec spec = {.name = name_of(space, "/", n),
                                  .runtime = "python",
@@ -299,9 +288,8 @@ static enum status_code largest_image_begin(const char *space)
     return f.code;
 }
 
-static void no_client_puts_a_step_or_a_saved_sandbox(void **state)
+static void no_client_puts_a_step_or_a_saved_sandbox(void **)
 {
-    (void)state;
     struct image_spec specs[] = {{.name = LAYER_STEP_NAME, .space = "shop"},
                                  {.name = LAYER_SAVED_NAME, .space = "shop"}};
     for (size_t k = 0; k < 2; k++) {
@@ -365,9 +353,8 @@ static void image_begin(const struct digest *list, uint64_t bytes, uint32_t chun
     assert_int_equal(f.code, STATUS_UNKNOWN);
 }
 
-static void the_lists_of_an_image_are_read_off_the_loop(void **state)
+static void the_lists_of_an_image_are_read_off_the_loop(void **)
 {
-    (void)state;
     const struct digest list = list_of_one(chunk_n("shop", 0).digest, true);
     image_begin(&list, IMAGE_SMALL_BYTES_MAX, IMAGE_CONTENT_CHUNKS_MAX);
     image_begin(&list, BYTES + 1, 1);
@@ -400,18 +387,16 @@ static enum status_code newer_form_put(const char *name, bool named_by_lists)
 }
 
 /* CONFLICT means that the leader waits for the chunk. */
-static void an_image_needs_no_chunks_of_fixed_size(void **state)
+static void an_image_needs_no_chunks_of_fixed_size(void **)
 {
-    (void)state;
     assert_int_equal(newer_form_put("a", false), STATUS_CONFLICT);
     assert_int_equal(newer_form_put(LAYER_NAME_PREFIX "python", false), STATUS_CONFLICT);
     assert_int_equal(newer_form_put(LAYER_NAME_PREFIX "python", true), STATUS_CONFLICT);
 }
 
-static void a_damaged_list_is_removed(void **state)
+static void a_damaged_list_is_removed(void **)
 {
     char hex[DIGEST_STRING_BYTES], name[128], path[PATH_BYTES];
-    (void)state;
     const struct digest list = list_of_one(chunk_n("shop", 0).digest, true);
     digest_format(&list, hex);
     (void)snprintf(name, sizeof name, "chunks/%.2s/%s", hex, hex + 2);

@@ -62,9 +62,8 @@ static size_t expect_same_after_snapshot(const struct usage_ledger *l, uint64_t 
     return size;
 }
 
-static void months_are_in_utc(void **state)
+static void months_are_in_utc(void **)
 {
-    (void)state;
     assert_int_equal(ledger_month_of(JANUARY_2027_MS), JANUARY_2027);
     assert_int_equal(ledger_month_of(JANUARY_2027_MS - 1), JANUARY_2027 - 1);
     assert_int_equal(ledger_month_begin_ms(JANUARY_2027), JANUARY_2027_MS);
@@ -73,9 +72,8 @@ static void months_are_in_utc(void **state)
                      UINT64_C(29) * 86400000);
 }
 
-static void a_month_is_deleted_by_cluster_time_after_13_more(void **state)
+static void a_month_is_deleted_by_cluster_time_after_13_more(void **)
 {
-    (void)state;
     struct catalog c = {};
     struct usage_namespace n = {.name = "ml",
                                 .functions = &(struct usage_function){.name = "f", .calls = 2},
@@ -102,9 +100,8 @@ static void a_month_is_deleted_by_cluster_time_after_13_more(void **state)
     catalog_close(&c);
 }
 
-static void endless_names_cost_only_their_own_namespace_its_detail(void **state)
+static void endless_names_cost_only_their_own_namespace_its_detail(void **)
 {
-    (void)state;
     enum { NAMES = 10 * LEDGER_NAMED_SHARED };
     struct usage_ledger *l = NULL;
     char name[32];
@@ -127,9 +124,8 @@ static void endless_names_cost_only_their_own_namespace_its_detail(void **state)
     usage_ledger_free(&l);
 }
 
-static void a_month_is_bounded_and_loses_no_call(void **state)
+static void a_month_is_bounded_and_loses_no_call(void **)
 {
-    (void)state;
     enum { NAMESPACES = LEDGER_NAMESPACES_MAX + 3, EACH = LEDGER_NAMED_ASSURED + 1 };
     struct usage_ledger *l = NULL;
     char name[32];
@@ -145,9 +141,8 @@ static void a_month_is_bounded_and_loses_no_call(void **state)
     usage_ledger_free(&l);
 }
 
-static void invalid_names_count_as_unnamed_and_sums_saturate(void **state)
+static void invalid_names_count_as_unnamed_and_sums_saturate(void **)
 {
-    (void)state;
     struct usage_ledger *l = NULL;
     struct usage_function functions[] = {{.name = "=1+1", .calls = UINT64_MAX},
                                          {.name = "a/b", .calls = 2}};
@@ -159,9 +154,8 @@ static void invalid_names_count_as_unnamed_and_sums_saturate(void **state)
     usage_ledger_free(&l);
 }
 
-static void a_ledger_is_taken_in_parts(void **state)
+static void a_ledger_is_taken_in_parts(void **)
 {
-    (void)state;
     struct usage_ledger *from = NULL, *to = NULL;
     char name[32];
     for (unsigned k = 0; k < 100; k++) {
@@ -183,9 +177,8 @@ static void a_ledger_is_taken_in_parts(void **state)
     usage_ledger_free(&to);
 }
 
-static void a_restore_counts_nothing_twice(void **state)
+static void a_restore_counts_nothing_twice(void **)
 {
-    (void)state;
     struct usage_ledger *backup = NULL, *own = NULL;
     calls_add(&backup, JANUARY_2027, "ml/f", 1, 5);
     calls_add(&backup, JANUARY_2027, "f", 0, 70);
@@ -203,9 +196,8 @@ static void a_restore_counts_nothing_twice(void **state)
 }
 
 /* docs/reference/benchmarks.md has the printed sizes. */
-static void all_months_of_many_functions_stay_small(void **state)
+static void all_months_of_many_functions_stay_small(void **)
 {
-    (void)state;
     const uint64_t month_ms = UINT64_C(30) * 86400000;
     const struct ledger_amounts busy = {
         {1000000, month_ms, month_ms / 2, 8 * month_ms, 4 * month_ms, month_ms, month_ms / 2}};
@@ -230,9 +222,8 @@ static uint64_t machine_ms_of(struct usage_ledger *l, uint32_t month, const char
     return pool_ledger_get(&l->pools, month, pool)->machine_ms;
 }
 
-static void machine_time_is_split_by_month_and_counted_once(void **state)
+static void machine_time_is_split_by_month_and_counted_once(void **)
 {
-    (void)state;
     struct usage_ledger *l = NULL, *restored = NULL;
     usage_ledger_add_machine(&l, "gpu", JANUARY_2027_MS - 10, JANUARY_2027_MS + 5);
     usage_ledger_add_machine(&l, "gpu", JANUARY_2027_MS, JANUARY_2027_MS + 2);
@@ -247,9 +238,8 @@ static void machine_time_is_split_by_month_and_counted_once(void **state)
     usage_ledger_free(&restored);
 }
 
-static void further_pools_share_a_record(void **state)
+static void further_pools_share_a_record(void **)
 {
-    (void)state;
     struct usage_ledger *l = NULL;
     for (unsigned k = 0; k < POOL_LEDGER_NAMED_MAX + 2; k++) {
         char name[16];

@@ -204,9 +204,8 @@ static void without_memory_nothing_is_counted(void **state)
     }
 }
 
-static void percentiles_are_a_sixteenth_off_at_most(void **state)
+static void percentiles_are_a_sixteenth_off_at_most(void **)
 {
-    (void)state;
     for (uint64_t us = 1; us <= UINT32_MAX; us += us / 7 + 1) {
         struct usage_spread s = {};
         usage_spread_add(&s, us, 99);

@@ -117,9 +117,8 @@ static enum status_code decide(bool exception, uint32_t severity, uint64_t for_m
 }
 
 /* Each test starts with an image that has the finding CVE-1, of high severity. */
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     now_ms = 1000 * DAY;
     catalog = (struct catalog){.cluster_version = VERSION_LATEST};
     image_put(1, OLD);
@@ -128,16 +127,14 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     catalog_close(&catalog);
     return 0;
 }
 
-static void deadlines_follow_severity_and_settings(void **state)
+static void deadlines_follow_severity_and_settings(void **)
 {
-    (void)state;
     struct vuln_match all[] = {match("C", VULN_CRITICAL), match("M", VULN_MEDIUM),
                                match("L", VULN_LOW), match("U", VULN_UNRATED),
                                match("X", VULN_LOW)};
@@ -152,9 +149,8 @@ static void deadlines_follow_severity_and_settings(void **state)
     assert_int_equal(time_to_fix("L"), 2 * DAY);
 }
 
-static void a_raised_severity_counts_from_the_scan_that_raised_it(void **state)
+static void a_raised_severity_counts_from_the_scan_that_raised_it(void **)
 {
-    (void)state;
     now_ms += 3 * DAY;
     report(OLD, "CVE-1", VULN_CRITICAL);
     assert_in_range(time_to_fix("CVE-1"), 4 * DAY, 4 * DAY + 10);
@@ -162,9 +158,8 @@ static void a_raised_severity_counts_from_the_scan_that_raised_it(void **state)
     assert_int_equal(finding_severity(finding("", "CVE-1")), VULN_CRITICAL);
 }
 
-static void a_new_image_keeps_the_clock_until_the_package_is_gone(void **state)
+static void a_new_image_keeps_the_clock_until_the_package_is_gone(void **)
 {
-    (void)state;
     now_ms += 4 * DAY;
     image_put(2, STILL_OLD);
     scan_end(); /* The new image has not been scanned. */
@@ -181,9 +176,8 @@ static void a_new_image_keeps_the_clock_until_the_package_is_gone(void **state)
     assert_string_equal(finding("", "CVE-1")->affected, "image base");
 }
 
-static void an_old_image_counts_while_a_function_uses_it(void **state)
+static void an_old_image_counts_while_a_function_uses_it(void **)
 {
-    (void)state;
     deploy(1, catalog.images.images->ref, HEAD);
     image_put(2, CURED);
     report(CURED, NULL, 0);
@@ -194,9 +188,8 @@ static void an_old_image_counts_while_a_function_uses_it(void **state)
     assert_int_equal(state_of(""), FINDING_FIXED);
 }
 
-static void a_successor_without_a_whole_inventory_closes_nothing(void **state)
+static void a_successor_without_a_whole_inventory_closes_nothing(void **)
 {
-    (void)state;
     image_put(2, "");
     scan_end();
     assert_int_equal(state_of(""), FINDING_OPEN);
@@ -205,9 +198,8 @@ static void a_successor_without_a_whole_inventory_closes_nothing(void **state)
     assert_int_equal(state_of(""), FINDING_OPEN);
 }
 
-static void a_partial_report_closes_nothing(void **state)
+static void a_partial_report_closes_nothing(void **)
 {
-    (void)state;
     assert_int_equal(report_send(OLD, (struct vuln_report){.partial = true}), STATUS_OK);
     assert_int_equal(report_send(OLD, (struct vuln_report){.offset = 500}), STATUS_CONFLICT);
     scan_end();
@@ -217,9 +209,8 @@ static void a_partial_report_closes_nothing(void **state)
     assert_int_equal(state_of(""), FINDING_WITHDRAWN);
 }
 
-static void a_finding_that_returns_keeps_its_clock_and_is_forgotten_after_400_days(void **state)
+static void a_finding_that_returns_keeps_its_clock_and_is_forgotten_after_400_days(void **)
 {
-    (void)state;
     const uint64_t found_ms = finding("", "CVE-1")->found_ms;
     image_put(2, HEAD);
     scan_end();
@@ -239,9 +230,8 @@ static void a_finding_that_returns_keeps_its_clock_and_is_forgotten_after_400_da
     assert_int_equal(catalog.vulns->bytes, 0);
 }
 
-static void a_namespace_has_its_own_clock(void **state)
+static void a_namespace_has_its_own_clock(void **)
 {
-    (void)state;
     now_ms += 8 * DAY;
     deploy(1, "", OLD);
     report(OLD, "CVE-1", VULN_HIGH);
@@ -250,9 +240,8 @@ static void a_namespace_has_its_own_clock(void **state)
     assert_int_equal(state_of("default"), FINDING_OPEN);
 }
 
-static void ratings_and_exceptions_need_a_reason_and_exceptions_end(void **state)
+static void ratings_and_exceptions_need_a_reason_and_exceptions_end(void **)
 {
-    (void)state;
     assert_int_equal(decide(true, 0, DAY, ""), STATUS_INVALID);
     assert_int_equal(decide(true, 0, VULN_EXCEPTION_MS_MAX + 1, "why"), STATUS_INVALID);
     assert_int_equal(decide(true, 0, 0, "why"), STATUS_NOT_FOUND);
@@ -266,9 +255,8 @@ static void ratings_and_exceptions_need_a_reason_and_exceptions_end(void **state
     assert_int_equal(time_to_fix("CVE-1"), 90 * DAY);
 }
 
-static void a_full_namespace_leaves_space_for_others_and_can_close_findings(void **state)
+static void a_full_namespace_leaves_space_for_others_and_can_close_findings(void **)
 {
-    (void)state;
     static char ids[VULN_REPORT_MATCHES_MAX][16];
     static struct vuln_match all[VULN_REPORT_MATCHES_MAX];
     deploy(1, "", STILL_OLD);
@@ -293,9 +281,8 @@ static void a_full_namespace_leaves_space_for_others_and_can_close_findings(void
     assert_non_null(finding("default", "NEW"));
 }
 
-static void inventories_go_with_their_revisions(void **state)
+static void inventories_go_with_their_revisions(void **)
 {
-    (void)state;
     const uint64_t before = vulns_bytes(&catalog);
     for (uint8_t i = 1; i <= (uint8_t)(2 * CATALOG_REVISIONS_MAX); i++) {
         char text[64];
@@ -309,9 +296,8 @@ static void inventories_go_with_their_revisions(void **state)
     assert_int_equal(vulns_bytes(&catalog), before);
 }
 
-static void a_snapshot_and_a_backup_keep_findings(void **state)
+static void a_snapshot_and_a_backup_keep_findings(void **)
 {
-    (void)state;
     report(OLD, "CVE-2", VULN_LOW);
     scan_end();
     struct arena a = {};
@@ -333,9 +319,8 @@ static void a_snapshot_and_a_backup_keep_findings(void **state)
     arena_close(&a);
 }
 
-static void a_report_reaches_a_canary(void **state)
+static void a_report_reaches_a_canary(void **)
 {
-    (void)state;
     deploy(1, "", CURED);
     struct function_spec spec = {.name = "f", .image = ""};
     struct release_step steps[] = {{10}};
@@ -354,9 +339,8 @@ static void a_report_reaches_a_canary(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
-static void a_finding_stays_while_an_earlier_revision_may_serve(void **state)
+static void a_finding_stays_while_an_earlier_revision_may_serve(void **)
 {
-    (void)state;
     deploy(1, "", STILL_OLD);
     report(STILL_OLD, "CVE-1", VULN_HIGH);
     scan_end();
@@ -375,9 +359,8 @@ static void a_finding_stays_while_an_earlier_revision_may_serve(void **state)
     assert_int_equal(state_of("default"), FINDING_FIXED);
 }
 
-static void an_exception_keeps_the_record_of_a_missed_deadline(void **state)
+static void an_exception_keeps_the_record_of_a_missed_deadline(void **)
 {
-    (void)state;
     const uint64_t due_ms = finding("", "CVE-1")->found_ms + time_to_fix("CVE-1");
     now_ms = due_ms + DAY;
     assert_int_equal(decide(true, 0, DAY, "later"), STATUS_OK);

@@ -423,7 +423,7 @@ static void a_users_reason_is_not_posted(void **state)
     assert_string_equal(far.last.notices[0].text, "");
 }
 
-static void the_body_escapes_slacks_markup(void **state)
+static void the_body_escapes_slacks_markup(void **)
 {
     static const struct webhook_post post = {
         .notices = {{.id = "disk_low/web/w1",
@@ -433,7 +433,6 @@ static void the_body_escapes_slacks_markup(void **state)
                     {.id = "calls_fail/ml/f", .space = {"ml"}, .ended = true}},
         .count = 2};
     struct buffer body = {};
-    (void)state;
     assert_true(status_is_ok(webhook_request_body(&post, "prod", &body)));
     assert_true(status_is_ok(buffer_append(&body, "", 1)));
     assert_string_equal(
@@ -460,10 +459,9 @@ static void quote_expect(const char *body, const char *expected)
     assert_string_equal(quote, expected);
 }
 
-static void a_quoted_answer_is_one_bounded_line_without_the_url(void **state)
+static void a_quoted_answer_is_one_bounded_line_without_the_url(void **)
 {
     char body[WEBHOOK_ANSWER_BYTES_MAX + 2];
-    (void)state;
     quote_expect("\r\n\033[2Jtoo\tl\xc3\xa4ng\xc2\x9b\xff!\n", "[2Jtoo l\xc3\xa4ng !");
     quote_expect("no route " URL, "no route *://*.*/*");
     quote_expect("to=%2Fsecret-path", "to=%*");

@@ -14,23 +14,20 @@ enum { ENTRIES = 500, ROUND_US = WHEEL_SLOTS * WHEEL_SLOT_US };
 
 static struct wheel wheel;
 
-static int start_at_zero(void **state)
+static int start_at_zero(void **)
 {
-    (void)state;
     wheel_init(&wheel, 0);
     return 0;
 }
 
-static void an_empty_wheel_has_nothing(void **state)
+static void an_empty_wheel_has_nothing(void **)
 {
-    (void)state;
     assert_null(wheel_expired(&wheel, 0));
     assert_null(wheel_expired(&wheel, 100 * (uint64_t)ROUND_US));
 }
 
-static void an_entry_is_never_seen_early_and_at_most_a_slot_late(void **state)
+static void an_entry_is_never_seen_early_and_at_most_a_slot_late(void **)
 {
-    (void)state;
     const uint64_t deadlines[] = {0,
                                   1,
                                   WHEEL_SLOT_US - 1,
@@ -55,18 +52,16 @@ static void an_entry_is_never_seen_early_and_at_most_a_slot_late(void **state)
     }
 }
 
-static void a_deadline_in_the_past_is_seen_at_once(void **state)
+static void a_deadline_in_the_past_is_seen_at_once(void **)
 {
-    (void)state;
     struct wheel_entry e = {};
     assert_null(wheel_expired(&wheel, 10 * (uint64_t)ROUND_US));
     wheel_add(&wheel, &e, 5);
     assert_ptr_equal(wheel_expired(&wheel, 10 * (uint64_t)ROUND_US), &e);
 }
 
-static void entries_of_one_slot_come_in_the_order_they_went_in(void **state)
+static void entries_of_one_slot_come_in_the_order_they_went_in(void **)
 {
-    (void)state;
     struct wheel_entry a = {}, b = {}, c = {};
     wheel_add(&wheel, &a, 100);
     wheel_add(&wheel, &b, 100);
@@ -77,9 +72,8 @@ static void entries_of_one_slot_come_in_the_order_they_went_in(void **state)
     assert_null(wheel_expired(&wheel, ROUND_US));
 }
 
-static void earlier_slots_come_first(void **state)
+static void earlier_slots_come_first(void **)
 {
-    (void)state;
     struct wheel_entry late = {}, early = {};
     wheel_add(&wheel, &late, 50 * WHEEL_SLOT_US);
     wheel_add(&wheel, &early, 2 * WHEEL_SLOT_US);
@@ -87,9 +81,8 @@ static void earlier_slots_come_first(void **state)
     assert_ptr_equal(wheel_expired(&wheel, 60 * WHEEL_SLOT_US), &late);
 }
 
-static void an_entry_of_a_later_round_waits_for_it(void **state)
+static void an_entry_of_a_later_round_waits_for_it(void **)
 {
-    (void)state;
     struct wheel_entry now = {}, later = {};
     wheel_add(&wheel, &later, 5 * WHEEL_SLOT_US + (uint64_t)ROUND_US);
     wheel_add(&wheel, &now, 5 * WHEEL_SLOT_US);
@@ -98,9 +91,8 @@ static void an_entry_of_a_later_round_waits_for_it(void **state)
     assert_ptr_equal(wheel_expired(&wheel, 6 * WHEEL_SLOT_US + (uint64_t)ROUND_US), &later);
 }
 
-static void after_a_long_pause_everything_due_is_seen(void **state)
+static void after_a_long_pause_everything_due_is_seen(void **)
 {
-    (void)state;
     static struct wheel_entry entries[ENTRIES];
     memset(entries, 0, sizeof entries);
     for (size_t i = 0; i < ENTRIES; i++) {
@@ -113,9 +105,8 @@ static void after_a_long_pause_everything_due_is_seen(void **state)
     assert_null(wheel_expired(&wheel, now));
 }
 
-static void a_removed_entry_is_not_seen(void **state)
+static void a_removed_entry_is_not_seen(void **)
 {
-    (void)state;
     struct wheel_entry a = {}, b = {};
     wheel_add(&wheel, &a, 100);
     wheel_add(&wheel, &b, 100);
@@ -128,9 +119,8 @@ static void a_removed_entry_is_not_seen(void **state)
 }
 
 /* Against a plain list: whatever the order of adding, removing and looking, the same are seen. */
-static void random_entries_are_seen_as_in_a_plain_list(void **state)
+static void random_entries_are_seen_as_in_a_plain_list(void **)
 {
-    (void)state;
     static struct wheel_entry entries[ENTRIES];
     memset(entries, 0, sizeof entries);
     unsigned seed = 12345;
@@ -154,9 +144,8 @@ static void random_entries_are_seen_as_in_a_plain_list(void **state)
     }
 }
 
-static void what_is_collected_is_neither_early_nor_late(void **state)
+static void what_is_collected_is_neither_early_nor_late(void **)
 {
-    (void)state;
     static struct wheel_entry entries[ENTRIES];
     memset(entries, 0, sizeof entries);
     unsigned seed = 54321;

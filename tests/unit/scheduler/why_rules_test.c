@@ -173,9 +173,8 @@ static void only_the_alert_names_the_minimums(void **state)
 }
 
 /* To free only what the job requests would leave a part of it on each node. */
-static void the_quota_frees_one_node_whatever_the_sizes(void **state)
+static void the_quota_frees_one_node_whatever_the_sizes(void **)
 {
-    (void)state;
     for (uint32_t round = 0; round < 12; round++) {
         void *fixture = NULL;
         (void)workload_setup(&fixture);

@@ -328,16 +328,14 @@ static void on_send(void *data, uint64_t peer, const struct message *m)
     }
 }
 
-static bool on_congested(void *data, uint64_t peer, const char *function)
+static bool on_congested(void *data, uint64_t peer, const char *)
 {
-    (void)function;
     return peer == ((const struct world *)data)->congested;
 }
 
-static bool on_room(void *data, uint64_t peer, uint64_t bytes, bool durable)
+static bool on_room(void *data, uint64_t peer, uint64_t, bool durable)
 {
     const struct world *w = data;
-    (void)bytes;
     assert_true(peer > AGENT_PEERS);
     return durable ? !w->full : !w->no_room;
 }

@@ -29,9 +29,8 @@ static struct bytes whole(const struct buffer *b)
     return bytes_of(b->data, b->size);
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     ring = keyring_new();
     (void)snprintf(folder + sizeof folder - 7, 7, "XXXXXX");
     if (ring == NULL || mkdtemp(folder) == NULL || !status_is_ok(keyring_put(ring, 1, &one)) ||
@@ -43,9 +42,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     keyring_free(ring);
     (void)unlink(file);
     (void)unlink(other);
@@ -116,9 +114,8 @@ static struct status opened(struct bytes snapshot, struct buffer *plain)
     return s;
 }
 
-static void a_snapshot_opens_whole(void **state)
+static void a_snapshot_opens_whole(void **)
 {
-    (void)state;
     struct parts plain = plain_parts();
     struct buffer expected = joined(&plain), sealed = sealed_snapshot(1), got = {};
     struct snapshot_head head;
@@ -136,9 +133,8 @@ static void a_snapshot_opens_whole(void **state)
     buffer_close(&got);
 }
 
-static void two_snapshots_of_one_state_share_nothing(void **state)
+static void two_snapshots_of_one_state_share_nothing(void **)
 {
-    (void)state;
     struct buffer a = sealed_snapshot(1), b = sealed_snapshot(1);
     size_t head = 4 + 4 + 4 + wrapped.size + SNAPSHOT_SEAL_ID_BYTES + 8;
     assert_int_equal(a.size, b.size);
@@ -167,9 +163,8 @@ static struct bytes part_at(const struct buffer *sealed, size_t part)
     return bytes_of(at, body.size + 4);
 }
 
-static void parts_cannot_change_places(void **state)
+static void parts_cannot_change_places(void **)
 {
-    (void)state;
     struct buffer sealed = sealed_snapshot(1), got = {};
     struct bytes first = part_at(&sealed, 0), second = part_at(&sealed, 1);
     assert_int_equal(first.size, second.size);
@@ -183,9 +178,8 @@ static void parts_cannot_change_places(void **state)
     buffer_close(&got);
 }
 
-static void parts_cannot_be_left_out_or_repeated(void **state)
+static void parts_cannot_be_left_out_or_repeated(void **)
 {
-    (void)state;
     struct buffer sealed = sealed_snapshot(1), got = {};
     struct bytes last = part_at(&sealed, 2);
     size_t before = sealed.size;
@@ -204,9 +198,8 @@ static void parts_cannot_be_left_out_or_repeated(void **state)
     buffer_close(&got);
 }
 
-static void each_changed_byte_of_a_small_snapshot_is_found(void **state)
+static void each_changed_byte_of_a_small_snapshot_is_found(void **)
 {
-    (void)state;
     struct parts plain = {}, sealed = {};
     struct buffer got = {};
     assert_true(status_is_ok(buffer_append(parts_next(&plain), "state", 5)));
@@ -230,9 +223,8 @@ static void each_changed_byte_of_a_small_snapshot_is_found(void **state)
     buffer_close(&got);
 }
 
-static void a_snapshot_needs_its_key(void **state)
+static void a_snapshot_needs_its_key(void **)
 {
-    (void)state;
     struct buffer sealed = sealed_snapshot(2), got = {};
     struct keyring *mine = ring, *foreign = keyring_new();
     assert_true(status_is_ok(keyring_put(foreign, 1, &one)));
@@ -250,9 +242,8 @@ static void a_snapshot_needs_its_key(void **state)
     buffer_close(&got);
 }
 
-static void sealing_a_snapshot_survives_want_of_memory(void **state)
+static void sealing_a_snapshot_survives_want_of_memory(void **)
 {
-    (void)state;
     unsigned delivered = 1;
     for (unsigned delay = 0; delivered > 0; delay++) {
         struct parts plain = plain_parts(), sealed = {};
@@ -275,9 +266,8 @@ static void seal_payload(const char *text, struct buffer *data, struct buffer *k
         status_is_ok(payload_seal(ring, &digest_a, bytes_of(text, strlen(text)), data, key)));
 }
 
-static void a_payload_opens_with_its_key_file(void **state)
+static void a_payload_opens_with_its_key_file(void **)
 {
-    (void)state;
     struct buffer data = {}, key = {}, plain = {};
     seal_payload("payload", &data, &key);
     assert_int_equal(data.size, 7 + PAYLOAD_SEAL_EXTRA_BYTES);
@@ -289,9 +279,8 @@ static void a_payload_opens_with_its_key_file(void **state)
     buffer_close(&plain);
 }
 
-static void a_payload_opens_after_rotation(void **state)
+static void a_payload_opens_after_rotation(void **)
 {
-    (void)state;
     struct buffer data = {}, key = {}, plain = {};
     seal_payload("payload", &data, &key);
     assert_true(status_is_ok(keyring_put(ring, 3, &one)));
@@ -301,9 +290,8 @@ static void a_payload_opens_after_rotation(void **state)
     buffer_close(&plain);
 }
 
-static void each_changed_byte_of_a_payloads_files_is_found(void **state)
+static void each_changed_byte_of_a_payloads_files_is_found(void **)
 {
-    (void)state;
     struct buffer data = {}, key = {}, plain = {};
     seal_payload("payload", &data, &key);
     for (size_t i = 0; i < data.size; i++) {
@@ -332,9 +320,8 @@ static void each_changed_byte_of_a_payloads_files_is_found(void **state)
     buffer_close(&plain);
 }
 
-static void a_payload_is_not_another(void **state)
+static void a_payload_is_not_another(void **)
 {
-    (void)state;
     struct buffer data = {}, key = {}, data_2 = {}, key_2 = {}, plain = {};
     seal_payload("payload", &data, &key);
     seal_payload("payload", &data_2, &key_2);
@@ -350,9 +337,8 @@ static void a_payload_is_not_another(void **state)
     buffer_close(&plain);
 }
 
-static void without_a_data_key_no_payload_is_taken(void **state)
+static void without_a_data_key_no_payload_is_taken(void **)
 {
-    (void)state;
     struct keyring *empty = keyring_new();
     struct buffer data = {}, key = {}, plain = {};
     assert_int_equal(payload_seal(empty, &digest_a, bytes_of("x", 1), &data, &key).code,
@@ -367,9 +353,8 @@ static void without_a_data_key_no_payload_is_taken(void **state)
     buffer_close(&plain);
 }
 
-static void sealing_a_payload_survives_want_of_memory(void **state)
+static void sealing_a_payload_survives_want_of_memory(void **)
 {
-    (void)state;
     unsigned delivered = 1;
     for (unsigned delay = 0; delivered > 0; delay++) {
         struct buffer data = {}, key = {};
@@ -384,9 +369,8 @@ static void sealing_a_payload_survives_want_of_memory(void **state)
 }
 
 /* A second name of the file shows what became of its blocks. */
-static void a_shredded_key_is_overwritten_and_gone(void **state)
+static void a_shredded_key_is_overwritten_and_gone(void **)
 {
-    (void)state;
     struct buffer data = {}, key = {};
     uint8_t left[2 * PAYLOAD_KEY_BYTES];
     seal_payload("payload", &data, &key);
@@ -402,9 +386,8 @@ static void a_shredded_key_is_overwritten_and_gone(void **state)
 }
 
 /* What a crash leaves between the overwriting and the removal of the key. */
-static void a_shredded_key_is_no_later_version(void **state)
+static void a_shredded_key_is_no_later_version(void **)
 {
-    (void)state;
     struct buffer data = {}, key = {}, plain = {};
     uint8_t left[PAYLOAD_KEY_BYTES];
     seal_payload("payload", &data, &key);
@@ -427,9 +410,8 @@ static void a_shredded_key_is_no_later_version(void **state)
     buffer_close(&key);
 }
 
-static void only_a_file_is_shredded(void **state)
+static void only_a_file_is_shredded(void **)
 {
-    (void)state;
     struct errmsg msg = {.text = ""};
     assert_int_equal(symlink("/dev/null", file), 0);
     assert_false(status_is_ok(payload_key_shred(file, &msg)));
@@ -455,9 +437,8 @@ static struct cluster_key *new_key(const char *path)
     return key_at(path);
 }
 
-static void a_wrapped_key_opens_under_its_cluster_key_alone(void **state)
+static void a_wrapped_key_opens_under_its_cluster_key_alone(void **)
 {
-    (void)state;
     struct cluster_key *c = new_key(file), *again = key_at(file), *d = new_key(other);
     struct buffer out = {};
     struct seal_key key;
@@ -484,9 +465,8 @@ static void a_wrapped_key_opens_under_its_cluster_key_alone(void **state)
     buffer_close(&out);
 }
 
-static void a_key_file_open_to_others_is_refused(void **state)
+static void a_key_file_open_to_others_is_refused(void **)
 {
-    (void)state;
     char from[PATH_MAX];
     struct cluster_key *c = NULL;
     struct errmsg msg = {.text = ""};
@@ -500,18 +480,16 @@ static void a_key_file_open_to_others_is_refused(void **state)
     cluster_key_free(c);
 }
 
-static void a_key_file_is_never_overwritten(void **state)
+static void a_key_file_is_never_overwritten(void **)
 {
-    (void)state;
     struct errmsg msg = {.text = ""};
     put_file(file, "x", 1);
     assert_int_equal(cluster_key_create(file, &msg).code, STATUS_EXISTS);
     assert_non_null(strstr(msg.text, file));
 }
 
-static void what_is_not_a_key_file_is_refused(void **state)
+static void what_is_not_a_key_file_is_refused(void **)
 {
-    (void)state;
     static const char *const texts[] = {
         "",
         "x",
@@ -537,9 +515,8 @@ static void what_is_not_a_key_file_is_refused(void **state)
     }
 }
 
-static void a_credential_is_read_from_systemds_folder(void **state)
+static void a_credential_is_read_from_systemds_folder(void **)
 {
-    (void)state;
     struct cluster_key *c = NULL, *from_file = new_key(file);
     struct errmsg msg = {.text = ""};
     (void)unsetenv("CREDENTIALS_DIRECTORY");
@@ -555,9 +532,8 @@ static void a_credential_is_read_from_systemds_folder(void **state)
     cluster_key_free(from_file);
 }
 
-static void only_the_three_forms_are_taken(void **state)
+static void only_the_three_forms_are_taken(void **)
 {
-    (void)state;
     static const char *const good[] = {"file:/etc/k", "credential:skep-key",
                                        "pkcs11:token=skep;object=cluster"};
     static const char *const bad[] = {
@@ -574,9 +550,8 @@ static void only_the_three_forms_are_taken(void **state)
 
 /* ---- The file of wrapped keys ---- */
 
-static void the_keys_file_holds_what_was_written_last(void **state)
+static void the_keys_file_holds_what_was_written_last(void **)
 {
-    (void)state;
     struct buffer got = {};
     struct stat st;
     assert_int_equal(keys_file_read(file, &got, NULL).code, STATUS_NOT_FOUND);
@@ -590,9 +565,8 @@ static void the_keys_file_holds_what_was_written_last(void **state)
 }
 
 /* That nothing is left beside it, the end of each test checks. */
-static void a_keys_file_that_cannot_be_replaced_leaves_no_temporary(void **state)
+static void a_keys_file_that_cannot_be_replaced_leaves_no_temporary(void **)
 {
-    (void)state;
     struct errmsg msg = {.text = ""};
     assert_int_equal(mkdir(file, 0700), 0);
     assert_false(status_is_ok(keys_file_write(file, bytes_of("content", 7), &msg)));
@@ -600,9 +574,8 @@ static void a_keys_file_that_cannot_be_replaced_leaves_no_temporary(void **state
     assert_int_equal(rmdir(file), 0);
 }
 
-static void a_damaged_keys_file_is_told_from_a_foreign_one(void **state)
+static void a_damaged_keys_file_is_told_from_a_foreign_one(void **)
 {
-    (void)state;
     uint8_t bytes[128];
     struct buffer got = {};
     struct errmsg msg = {.text = ""};

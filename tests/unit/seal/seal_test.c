@@ -33,9 +33,8 @@ static struct buffer sealed_text(struct sealer *s)
     return out;
 }
 
-static void what_is_sealed_opens(void **state)
+static void what_is_sealed_opens(void **)
 {
-    (void)state;
     struct sealer *s = sealer_new();
     struct buffer sealed = sealed_text(s), plain = {};
     assert_int_equal(sealed.size, sizeof text - 1 + SEAL_EXTRA_BYTES);
@@ -50,9 +49,8 @@ static void what_is_sealed_opens(void **state)
 
 /* What earlier builds sealed must open for ever: AES-256-GCM of "golden" with associated data id
  * and "log" under the key 01 02 03 00.., nonce 00..0b, made by another implementation. */
-static void golden_bytes_open(void **state)
+static void golden_bytes_open(void **)
 {
-    (void)state;
     static const uint8_t golden[] = {
         0x07, 0x00, 0x00, 0x00, 0x00, 0x01, 0x02, 0x03, 0x04, 0x05, 0x06, 0x07, 0x08,
         0x09, 0x0a, 0x0b, 0xe2, 0xa0, 0xbd, 0xf4, 0x8b, 0xf9, 0xc5, 0x2c, 0x31, 0xdf,
@@ -67,9 +65,8 @@ static void golden_bytes_open(void **state)
     sealer_free(s);
 }
 
-static void an_empty_text_is_sealed_too(void **state)
+static void an_empty_text_is_sealed_too(void **)
 {
-    (void)state;
     struct sealer *s = sealer_new();
     struct buffer sealed = {}, plain = {};
     assert_true(status_is_ok(sealer_seal(s, 1, &one, of(""), of(""), &sealed)));
@@ -81,9 +78,8 @@ static void an_empty_text_is_sealed_too(void **state)
     sealer_free(s);
 }
 
-static void each_changed_byte_is_found(void **state)
+static void each_changed_byte_is_found(void **)
 {
-    (void)state;
     struct sealer *s = sealer_new();
     struct buffer sealed = sealed_text(s), plain = {};
     for (size_t i = 0; i < sealed.size; i++) {
@@ -101,9 +97,8 @@ static void each_changed_byte_is_found(void **state)
     sealer_free(s);
 }
 
-static void each_cut_is_found(void **state)
+static void each_cut_is_found(void **)
 {
-    (void)state;
     struct sealer *s = sealer_new();
     struct buffer sealed = sealed_text(s), plain = {};
     for (size_t size = 0; size < sealed.size; size++) {
@@ -116,9 +111,8 @@ static void each_cut_is_found(void **state)
     sealer_free(s);
 }
 
-static void another_key_or_purpose_does_not_open(void **state)
+static void another_key_or_purpose_does_not_open(void **)
 {
-    (void)state;
     struct sealer *s = sealer_new();
     struct buffer sealed = sealed_text(s), plain = {};
     struct bytes all = bytes_of(sealed.data, sealed.size);
@@ -131,9 +125,8 @@ static void another_key_or_purpose_does_not_open(void **state)
     sealer_free(s);
 }
 
-static void nothing_unverified_stays_in_memory(void **state)
+static void nothing_unverified_stays_in_memory(void **)
 {
-    (void)state;
     struct sealer *s = sealer_new();
     struct buffer sealed = sealed_text(s), plain = {};
     static const uint8_t zeros[sizeof text] = {};
@@ -147,9 +140,8 @@ static void nothing_unverified_stays_in_memory(void **state)
     sealer_free(s);
 }
 
-static void no_nonce_comes_twice(void **state)
+static void no_nonce_comes_twice(void **)
 {
-    (void)state;
     enum { COUNT = 600 };
     static uint8_t nonces[COUNT][SEAL_NONCE_BYTES];
     struct sealer *s = sealer_new();
@@ -164,9 +156,8 @@ static void no_nonce_comes_twice(void **state)
     sealer_free(s);
 }
 
-static void out_of_memory_leaves_the_buffer_as_it_was(void **state)
+static void out_of_memory_leaves_the_buffer_as_it_was(void **)
 {
-    (void)state;
     struct sealer *s = sealer_new();
     struct buffer sealed = {}, plain = {};
     mem_fault(0, 1);
@@ -187,9 +178,8 @@ static void out_of_memory_leaves_the_buffer_as_it_was(void **state)
     sealer_free(s);
 }
 
-static void derived_keys_differ_by_purpose_and_context(void **state)
+static void derived_keys_differ_by_purpose_and_context(void **)
 {
-    (void)state;
     struct seal_key a, again, b, c, d;
     assert_true(status_is_ok(seal_derive(&one, "log", of(""), &a)));
     assert_true(status_is_ok(seal_derive(&one, "log", of(""), &again)));
@@ -205,9 +195,8 @@ static void derived_keys_differ_by_purpose_and_context(void **state)
 
 /* ---- The keyring ---- */
 
-static void the_highest_key_seals(void **state)
+static void the_highest_key_seals(void **)
 {
-    (void)state;
     struct keyring *k = keyring_new();
     struct seal_key found;
     assert_int_equal(keyring_current(k), 0);
@@ -220,9 +209,8 @@ static void the_highest_key_seals(void **state)
     keyring_free(k);
 }
 
-static void an_id_keeps_its_key(void **state)
+static void an_id_keeps_its_key(void **)
 {
-    (void)state;
     struct keyring *k = keyring_new();
     struct seal_key found;
     assert_true(status_is_ok(keyring_put(k, 1, &one)));
@@ -234,9 +222,8 @@ static void an_id_keeps_its_key(void **state)
     keyring_free(k);
 }
 
-static void a_payloads_name_needs_the_first_key(void **state)
+static void a_payloads_name_needs_the_first_key(void **)
 {
-    (void)state;
     const struct digest digest = {{1, 2, 3}};
     uint8_t first[PAYLOAD_NAME_BYTES], again[PAYLOAD_NAME_BYTES];
     struct digest back;
@@ -262,9 +249,8 @@ static void a_payloads_name_needs_the_first_key(void **state)
     keyring_free(other);
 }
 
-static void a_full_keyring_gives_up_the_oldest_key_but_the_first(void **state)
+static void a_full_keyring_gives_up_the_oldest_key_but_the_first(void **)
 {
-    (void)state;
     struct keyring *k = keyring_new();
     for (uint32_t id = 1; id <= KEYRING_KEYS_MAX; id++) {
         assert_true(status_is_ok(keyring_put(k, id, &one)));
@@ -300,9 +286,8 @@ static void *find_all(void *data)
     return NULL;
 }
 
-static void keys_are_found_while_others_are_added(void **state)
+static void keys_are_found_while_others_are_added(void **)
 {
-    (void)state;
     struct keyring *k = keyring_new();
     pthread_t thread;
     void *wrong = k;
@@ -338,9 +323,8 @@ static int without_locked_memory(void)
     return 0;
 }
 
-static void a_keyring_whose_memory_cannot_be_locked_says_so_and_works(void **state)
+static void a_keyring_whose_memory_cannot_be_locked_says_so_and_works(void **)
 {
-    (void)state;
     int status = -1;
     pid_t child = fork();
     assert_true(child >= 0);

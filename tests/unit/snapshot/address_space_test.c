@@ -15,9 +15,8 @@ static uint64_t stack_of(int bits)
     return (UINT64_C(1) << bits) - (UINT64_C(1) << 30);
 }
 
-static void fewer_than_47_bits_are_refused(void **state)
+static void fewer_than_47_bits_are_refused(void **)
 {
-    (void)state;
     struct errmsg msg = {""};
     assert_true(status_is_ok(maps_refuse_address_space(stack_of(48), &msg)));
     assert_true(status_is_ok(maps_refuse_address_space(stack_of(47), &msg)));
@@ -27,9 +26,8 @@ static void fewer_than_47_bits_are_refused(void **state)
 }
 
 /* munmap(2) refuses a range that ends above the kernel's limit. */
-static void the_end_is_within_the_kernel_and_the_format(void **state)
+static void the_end_is_within_the_kernel_and_the_format(void **)
 {
-    (void)state;
     assert_in_range(address_space_end(stack_of(47)), (UINT64_C(1) << 47) - 4096, UINT64_C(1) << 47);
     assert_int_equal(address_space_end(stack_of(48)), SNAPSHOT_USER_END);
     assert_int_equal(address_space_end(stack_of(52)), SNAPSHOT_USER_END);

@@ -48,9 +48,8 @@ WRAP(int, fallocate, (int fd, int mode, off_t at, off_t size), (fd, mode, at, si
 
 /* Only a process ends here, not the machine: nothing waits for the disk. */
 int __wrap_fsync(int fd);
-int __wrap_fsync(int fd)
+int __wrap_fsync(int)
 {
-    (void)fd;
     return due() ? -1 : 0;
 }
 

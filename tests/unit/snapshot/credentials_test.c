@@ -16,16 +16,14 @@
 
 static const struct host_ids ids = {.first = 500};
 
-static void the_first_credentials_pass(void **state)
+static void the_first_credentials_pass(void **)
 {
-    (void)state;
     assert_null(credentials_changed(ROOT, "0 0", ids));
     assert_null(credentials_changed(USER, "33 0 7 4 7", ids));
 }
 
-static void each_change_is_named(void **state)
+static void each_change_is_named(void **)
 {
-    (void)state;
     static const char *const cases[][3] = {
         {USER, "0 0", "user"},
         {"", "0 0", "user"},

@@ -21,12 +21,11 @@ static const struct snapshot_key some = {
     .cpu = "GenuineIntel 6/143 avx512f",
 };
 
-static void a_key_survives_the_round_trip(void **state)
+static void a_key_survives_the_round_trip(void **)
 {
     struct buffer json = {};
     struct snapshot_key back;
     struct errmsg msg = {""};
-    (void)state;
     assert_true(status_is_ok(snapshot_key_encode(&some, &json, &msg)));
     assert_true(status_is_ok(snapshot_key_decode(bytes_of(json.data, json.size), &back, &msg)));
     assert_memory_equal(&back, &some, sizeof some);
@@ -34,14 +33,13 @@ static void a_key_survives_the_round_trip(void **state)
 }
 
 /* What older builds wrote must keep its name. */
-static void the_text_and_digest_stay(void **state)
+static void the_text_and_digest_stay(void **)
 {
     struct buffer json = {};
     struct digest d;
     char hex[DIGEST_STRING_BYTES];
     struct errmsg msg = {""};
     const struct snapshot_key small = {.format = "1", .kernel = "6.1"};
-    (void)state;
     assert_true(status_is_ok(snapshot_key_encode(&small, &json, &msg)));
     assert_true(status_is_ok(buffer_append(&json, "", 1)));
     assert_string_equal((const char *)json.data,
@@ -72,11 +70,10 @@ static void every_part_makes_another_digest(void **state)
     SNAPSHOT_KEY_PARTS(PART_CHANGED)
 }
 
-static void a_difference_is_told_in_words(void **state)
+static void a_difference_is_told_in_words(void **)
 {
     struct snapshot_key now = some;
     struct errmsg msg = {""};
-    (void)state;
     assert_false(snapshot_key_differs(&some, &now, &msg));
     assert_string_equal(msg.text, "");
     (void)snprintf(now.gpu_driver, sizeof now.gpu_driver, "535.1");
@@ -94,7 +91,7 @@ static void a_difference_is_told_in_words(void **state)
     assert_true(snapshot_key_differs(&some, &now, NULL));
 }
 
-static void other_texts_are_refused(void **state)
+static void other_texts_are_refused(void **)
 {
     static const struct {
         const char *json;
@@ -109,7 +106,6 @@ static void other_texts_are_refused(void **state)
     struct snapshot_key out = some;
     struct buffer json = {};
     struct errmsg msg = {""};
-    (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct bytes from = bytes_of(rows[i].json, strlen(rows[i].json));
         assert_int_equal(snapshot_key_decode(from, &out, &msg).code, STATUS_INVALID);
@@ -125,13 +121,12 @@ static void other_texts_are_refused(void **state)
     buffer_close(&json);
 }
 
-static void limits_hold(void **state)
+static void limits_hold(void **)
 {
     struct snapshot_key key = some;
     struct snapshot_key back;
     struct buffer json = {};
     struct errmsg msg = {""};
-    (void)state;
     memset(key.cpu, 1, sizeof key.cpu - 1); /* The longest that JSON makes of a part. */
     assert_true(status_is_ok(snapshot_key_encode(&key, &json, &msg)));
     assert_true(status_is_ok(snapshot_key_decode(bytes_of(json.data, json.size), &back, &msg)));
@@ -150,10 +145,9 @@ static void limits_hold(void **state)
     buffer_close(&json);
 }
 
-static void encode_survives_oom(void **state)
+static void encode_survives_oom(void **)
 {
     struct errmsg msg = {""};
-    (void)state;
     for (unsigned delay = 0; delay < 100; delay++) {
         struct buffer json = {};
         mem_fault(delay, 1);

@@ -43,13 +43,12 @@ static struct snapshot_key key_at(const struct folder *f, const char *root,
 }
 
 /* Equal packages are equal wherever they lie; a function with an image sees none of them. */
-static void only_other_programs_make_another_key(void **state)
+static void only_other_programs_make_another_key(void **)
 {
     static const struct digest none = {};
     static const struct digest image = {{2}};
     struct folder f;
     struct errmsg msg = {""};
-    (void)state;
     folder_open(&f);
     folder_put(&f, "runners");
     text_put(&f, "runners/skep_runner.py", "a runner");

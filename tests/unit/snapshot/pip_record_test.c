@@ -15,11 +15,10 @@ static void expect(const char *lines, const char *const *paths)
     assert_null(*paths);
 }
 
-static void paths_are_seen_from_the_site(void **state)
+static void paths_are_seen_from_the_site(void **)
 {
     static const char *const paths[] = {
         SITE "/numpy/__init__.py", "/usr/local/bin/f2py", "/opt/f2py", "/bin/up", "", NULL};
-    (void)state;
     expect("numpy/__init__.py,sha256=aGk,17\n"
            "../../../bin/f2py,,\n"
            "/opt/f2py,,\n"
@@ -28,18 +27,16 @@ static void paths_are_seen_from_the_site(void **state)
            paths);
 }
 
-static void quoted_paths_have_commas_quotes_and_lines(void **state)
+static void quoted_paths_have_commas_quotes_and_lines(void **)
 {
     static const char *const paths[] = {SITE "/a,b", SITE "/a\"b", SITE "/a\nb", SITE "/end", NULL};
-    (void)state;
     expect("\"a,b\",,\n\"a\"\"b\",,\n\"a\nb\",,\nend", paths);
 }
 
-static void a_path_without_room_is_empty(void **state)
+static void a_path_without_room_is_empty(void **)
 {
     char path[8];
     struct bytes rest = bytes_of("a\nbc\n", 5);
-    (void)state;
     assert_true(pip_record_next(&rest, "/site", path, sizeof path));
     assert_string_equal(path, "/site/a");
     assert_true(pip_record_next(&rest, "/site", path, sizeof path));

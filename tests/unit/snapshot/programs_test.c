@@ -74,7 +74,7 @@ static void expect_counts(const char *name, const char *before, const char *afte
     folder_close(&f);
 }
 
-static void files_that_a_process_keeps_count(void **state)
+static void files_that_a_process_keeps_count(void **)
 {
     static const char *const names[] = {
         "usr/bin/python3.11",
@@ -93,17 +93,15 @@ static void files_that_a_process_keeps_count(void **state)
         "usr/lib/" LIBRARIES "/ossl-modules/legacy.so",
         SITE "/pippkg/core.py",
     };
-    (void)state;
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         expect_counts(names[i], "1.0-1", "1.0-2");
     }
 }
 
 /* What differs between equal machines, and what no instance sees. */
-static void files_of_this_machine_alone_do_not_count(void **state)
+static void files_of_this_machine_alone_do_not_count(void **)
 {
     struct folder f;
-    (void)state;
     open_two(&f);
     program_put(&f, "one", "usr/lib/python3/dist-packages/__pycache__/six.pyc", "one");
     program_put(&f, "one", "etc/hostname", "one");
@@ -114,10 +112,9 @@ static void files_of_this_machine_alone_do_not_count(void **state)
     folder_close(&f);
 }
 
-static void links_count_by_where_they_lead(void **state)
+static void links_count_by_where_they_lead(void **)
 {
     struct folder f;
-    (void)state;
     open_two(&f);
     program_put(&f, "one", "etc/ld.so.cache", "");
     program_put(&f, "two", "etc/ld.so.cache", "");
@@ -128,10 +125,9 @@ static void links_count_by_where_they_lead(void **state)
 }
 
 /* A security revision may have the size of the one before. */
-static void packages_of_the_system_count_by_their_time(void **state)
+static void packages_of_the_system_count_by_their_time(void **)
 {
     struct folder f;
-    (void)state;
     open_two(&f);
     packaged_put(&f, "one", "usr/lib/" LIBRARIES "/libssl.so.3", "library", PACKAGED_S);
     packaged_put(&f, "two", "usr/lib/" LIBRARIES "/libssl.so.3", "library", PACKAGED_S);
@@ -167,10 +163,9 @@ static void pip_install(const struct folder *f, const char *machine, const char 
 }
 
 /* pip gives its files the time at which it ran. */
-static void packages_of_pip_count_by_their_record(void **state)
+static void packages_of_pip_count_by_their_record(void **)
 {
     struct folder f;
-    (void)state;
     open_two(&f);
     pip_install(&f, "one", "abc");
     pip_install(&f, "two", "abc");
@@ -189,10 +184,9 @@ static int64_t changed_ns(const struct folder *f, const char *name)
     return (int64_t)st.st_ctim.tv_sec * 1000000000 + st.st_ctim.tv_nsec;
 }
 
-static void a_file_changed_after_its_record_counts_by_itself(void **state)
+static void a_file_changed_after_its_record_counts_by_itself(void **)
 {
     struct folder f;
-    (void)state;
     open_two(&f);
     pip_install(&f, "one", "abc");
     pip_install(&f, "two", "abc");
@@ -205,12 +199,11 @@ static void a_file_changed_after_its_record_counts_by_itself(void **state)
 }
 
 /* By their time, then, which two machines do not have in common. */
-static void of_many_small_files_not_all_are_read(void **state)
+static void of_many_small_files_not_all_are_read(void **)
 {
     enum { READ = PROGRAMS_READ_ALL_BYTES_MAX / PROGRAMS_READ_BYTES_MIN };
     struct folder f;
     char name[64];
-    (void)state;
     open_two(&f);
     for (int i = 0; i < READ; i++) {
         (void)snprintf(name, sizeof name, "usr/local/lib/%d.js", i);
@@ -224,14 +217,13 @@ static void of_many_small_files_not_all_are_read(void **state)
     folder_close(&f);
 }
 
-static void more_files_than_allowed_are_refused(void **state)
+static void more_files_than_allowed_are_refused(void **)
 {
     static const struct digest none = {};
     struct folder f;
     char path[PATH_BYTES];
     struct digest out = none;
     struct errmsg msg = {""};
-    (void)state;
     open_two(&f);
     program_put(&f, "one", "usr/bin/a", "a");
     program_put(&f, "one", "usr/bin/b", "b");
@@ -244,7 +236,7 @@ static void more_files_than_allowed_are_refused(void **state)
 }
 
 /* Another sum would make all snapshots stale. */
-static void without_memory_there_is_no_sum(void **state)
+static void without_memory_there_is_no_sum(void **)
 {
     struct folder f;
     char path[PATH_BYTES];
@@ -252,7 +244,6 @@ static void without_memory_there_is_no_sum(void **state)
     struct errmsg msg = {""};
     unsigned delay = 0;
     unsigned faults = 1;
-    (void)state;
     open_two(&f);
     pip_install(&f, "one", "abc");
     program_put(&f, "one", "usr/bin/a", "a");
@@ -270,10 +261,9 @@ static void without_memory_there_is_no_sum(void **state)
     folder_close(&f);
 }
 
-static void a_machine_without_any_has_a_sum(void **state)
+static void a_machine_without_any_has_a_sum(void **)
 {
     struct folder f;
-    (void)state;
     open_two(&f);
     expect_same(&f, true);
     folder_close(&f);

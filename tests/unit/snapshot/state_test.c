@@ -24,9 +24,8 @@ static enum status_code check(const struct buffer *b, struct errmsg *msg)
     return snapshot_state_check(bytes_of(b->data, b->size), msg).code;
 }
 
-static void a_whole_state_passes(void **state)
+static void a_whole_state_passes(void **)
 {
-    (void)state;
     struct buffer b = sample_state();
     struct errmsg msg = {""};
     if (check(&b, &msg) != STATUS_OK) {
@@ -42,9 +41,8 @@ static void a_whole_state_passes(void **state)
     buffer_close(&b);
 }
 
-static void a_working_set_can_be_set_and_changed(void **state)
+static void a_working_set_can_be_set_and_changed(void **)
 {
-    (void)state;
     const uint32_t last = 6 * SAMPLE_PAGE_BYTES / (uint32_t)getpagesize() - 1;
     const struct snapshot_range sets[][2] = {
         {{0, 2}, {4, 1}}, {{1, last}}, {{0, 1}, {1, 1}}, {{last, 2}}};
@@ -71,9 +69,8 @@ static void a_working_set_can_be_set_and_changed(void **state)
 }
 
 /* The bytes of version 4, which other builds wrote: they never change. */
-static void version_4_has_these_bytes(void **state)
+static void version_4_has_these_bytes(void **)
 {
-    (void)state;
     struct buffer b = sample_state();
     AUTO_FILE FILE *f = fopen(SNAPSHOT_GOLDEN, "re");
     assert_non_null(f);
@@ -214,9 +211,8 @@ static const char *damage(struct snapshot_header *h, int n)
     }
 }
 
-static void damaged_states_are_refused(void **state)
+static void damaged_states_are_refused(void **)
 {
-    (void)state;
     for (int i = 0;; i++) {
         struct buffer b = sample_state();
         struct errmsg msg = {""};
@@ -269,9 +265,8 @@ static void damaged_connections_are_refused(void **state)
     buffer_close(&b);
 }
 
-static void cut_states_are_refused(void **state)
+static void cut_states_are_refused(void **)
 {
-    (void)state;
     struct buffer b = sample_state();
     for (size_t size = 0; size < b.size; size++) {
         struct errmsg msg = {""};
@@ -281,9 +276,8 @@ static void cut_states_are_refused(void **state)
     buffer_close(&b);
 }
 
-static void encoding_survives_out_of_memory(void **state)
+static void encoding_survives_out_of_memory(void **)
 {
-    (void)state;
     struct snapshot_draft drafts[SAMPLE_PROCESSES];
     struct errmsg msg = {""};
     sample_drafts(drafts);
@@ -305,9 +299,8 @@ static void encoding_survives_out_of_memory(void **state)
 }
 
 /* The same machine gives the same facts, and none is missing. */
-static void a_machine_has_facts(void **state)
+static void a_machine_has_facts(void **)
 {
-    (void)state;
     struct snapshot_host a;
     struct snapshot_host b;
     struct errmsg msg = {""};

@@ -19,9 +19,8 @@ static const struct xsave_part parts[64] = {
     [9] = {2688, 8},  [17] = {2752, 64}, [18] = {2816, 8192},
 };
 
-static void the_last_component_decides(void **state)
+static void the_last_component_decides(void **)
 {
-    (void)state;
     assert_int_equal(xsave_size(3, parts), 576);
     assert_int_equal(xsave_size(7, parts), 832);
     assert_int_equal(xsave_size(ALL, parts), AREA_BYTES);
@@ -36,9 +35,8 @@ static bool cut(uint64_t all, uint64_t in_use, uint64_t *features, uint32_t *byt
     return xsave_cut(area, sizeof area, features, bytes);
 }
 
-static void what_must_be_asked_for_is_left_out(void **state)
+static void what_must_be_asked_for_is_left_out(void **)
 {
-    (void)state;
     uint64_t features = 0;
     uint32_t bytes = 0;
     assert_true(cut(ALL & ~XSAVE_ASKED, 7, &features, &bytes));
