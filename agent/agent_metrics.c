@@ -4,6 +4,8 @@
 #include "common/build_version.h"
 #include "common/mem.h"
 
+#include <stdcountof.h>
+
 struct agent_metrics {
     struct metrics *metrics;
     struct agent_counts counts; /* what the callbacks read */
@@ -187,16 +189,16 @@ static const uint64_t startup_bounds[] = {1000,    2000,    5000,     10000,   2
 static const uint64_t run_bounds[] = {50,     100,     200,     500,      1000,
                                       2000,   5000,    10000,   50000,    100000,
                                       500000, 1000000, 5000000, 10000000, 60000000};
-static const struct metric_def startup_def = {
-    "skep_agent_startup_seconds", "Time from instance start to ready.", 1000000, startup_bounds,
-    sizeof startup_bounds / sizeof startup_bounds[0]};
+static const struct metric_def startup_def = {"skep_agent_startup_seconds",
+                                              "Time from instance start to ready.", 1000000,
+                                              startup_bounds, countof(startup_bounds)};
 static const struct metric_def run_def = {"skep_agent_run_seconds",
                                           "Time from invocation to result.", 1000000, run_bounds,
-                                          sizeof run_bounds / sizeof run_bounds[0]};
+                                          countof(run_bounds)};
 
 static void rows_register(struct agent_metrics *s)
 {
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         const struct row *r = &rows[i];
         struct metric_label label = {r->label, r->value};
         struct metric_labels labels = {&label, r->label != NULL ? 1 : 0};

@@ -20,6 +20,7 @@
 #include "proto/nested.h"
 
 #include <openssl/rand.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -807,7 +808,7 @@ static void on_message(void *data, uint64_t peer, const struct message *m)
     if (a->saver != NULL && saver_answer(a->saver, peer, m)) {
         return;
     }
-    for (size_t i = 0; i < sizeof routes / sizeof routes[0]; i++) {
+    for (size_t i = 0; i < countof(routes); i++) {
         if (routes[i].type == m->type) {
             routes[i].take(a, peer, m);
             return;

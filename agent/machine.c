@@ -5,6 +5,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -74,7 +75,7 @@ static uint64_t top_limit(void)
         "/sys/fs/cgroup/memory.max",
         "/sys/fs/cgroup/memory/memory.limit_in_bytes",
     };
-    for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
+    for (size_t i = 0; i < countof(paths); i++) {
         char text[64];
         uint64_t value;
         if (file_read_text(AT_FDCWD, paths[i], 0, text, sizeof text) &&
@@ -105,7 +106,7 @@ static uint64_t group_used(const char *group)
     char text[FILE_BYTES_MAX];
     uint64_t used;
     uint64_t files;
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         const char *folder = group[0] != '\0' ? group : rows[i].top;
         (void)snprintf(path, sizeof path, "%s/%s", folder, rows[i].usage);
         if (!file_read_text(AT_FDCWD, path, 0, text, sizeof text) ||

@@ -38,6 +38,7 @@
 #include <openssl/crypto.h>
 #include <popt.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
@@ -549,7 +550,7 @@ static int dispatch(poptContext context, const struct options *o)
     if (poptPeekArg(context) != NULL) {
         return usage("too many arguments");
     }
-    for (size_t i = 0; i < sizeof verbs / sizeof verbs[0]; i++) {
+    for (size_t i = 0; i < countof(verbs); i++) {
         if (strcmp(verbs[i].verb, verb) == 0) {
             return verbs[i].main(o);
         }
@@ -561,7 +562,7 @@ static void options_close(struct options *o)
 {
     char **const texts[] = {&o->config, &o->cell, &o->runners,   &o->token_file,
                             &o->name,   &o->data, &o->config_out};
-    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+    for (size_t i = 0; i < countof(texts); i++) {
         free(*texts[i]);
     }
 }

@@ -13,6 +13,7 @@
 #include "common/mem.h"
 
 #include <errno.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -82,7 +83,7 @@ static struct findings storage_check(const char *data, const char *stores)
     if (f.disk_error == 0 && disk_probe_is_full(data)) {
         f.disk_error = ENOSPC;
     }
-    for (size_t i = 0; i < sizeof directories / sizeof directories[0]; i++) {
+    for (size_t i = 0; i < countof(directories); i++) {
         char path[CONFIG_PATH_BYTES_MAX + 32];
         (void)snprintf(path, sizeof path, "%s/%s", directories[i].parent, directories[i].name);
         if (access(path, F_OK) != 0 && mkdir(path, 0700) == 0) {

@@ -4,6 +4,7 @@
 
 #include "common/check.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 enum { VALUED_BYTES_MAX = 4096 };
@@ -261,7 +262,7 @@ int verb_completion(struct cli *cli)
         const char *shell;
         void (*put)(const struct syntax *s);
     } shells[] = {{"bash", put_bash}, {"zsh", put_zsh}, {"fish", put_fish}};
-    for (size_t i = 0; i < sizeof shells / sizeof shells[0]; i++) {
+    for (size_t i = 0; i < countof(shells); i++) {
         if (strcmp(shells[i].shell, cli->args[0]) == 0) {
             shells[i].put(&skep_syntax);
             return CLI_DONE;

@@ -1,6 +1,7 @@
 /* Other names of commands, which work but appear in no help. */
 #include "cli/syntax.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 /* Whole names. */
@@ -23,7 +24,7 @@ static const struct pair verbs[] = {
 
 const struct verb_row *spelling_find(const char *noun, const char *verb, bool *has_verb)
 {
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         *has_verb = names[i].verb != NULL;
         if (strcmp(names[i].noun, noun) == 0 &&
             (!*has_verb || (verb != NULL && strcmp(names[i].verb, verb) == 0))) {
@@ -35,7 +36,7 @@ const struct verb_row *spelling_find(const char *noun, const char *verb, bool *h
     if (verb == NULL || strcmp(noun, "cluster") == 0) {
         return NULL;
     }
-    for (size_t i = 0; i < sizeof verbs / sizeof verbs[0]; i++) {
+    for (size_t i = 0; i < countof(verbs); i++) {
         if (strcmp(verbs[i].key, verb) == 0 && syntax_find(noun, verbs[i].value) != NULL) {
             return syntax_find(noun, verbs[i].value);
         }
@@ -45,12 +46,12 @@ const struct verb_row *spelling_find(const char *noun, const char *verb, bool *h
 
 void spelling_each(void (*found)(const char *noun, const char *verb, const struct verb_row *meant))
 {
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         found(names[i].noun, names[i].verb, syntax_find(names[i].meant_noun, names[i].meant_verb));
     }
     for (size_t i = 0; i < skep_syntax.verbs_count; i++) {
         const struct verb_row *v = &skep_syntax.verbs[i];
-        for (size_t k = 0; v->verb != NULL && k < sizeof verbs / sizeof verbs[0]; k++) {
+        for (size_t k = 0; v->verb != NULL && k < countof(verbs); k++) {
             const char *verb = verbs[k].key;
             bool has_verb = true;
             const bool is_own_name = syntax_find(v->noun, verb) != NULL;

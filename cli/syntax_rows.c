@@ -9,6 +9,7 @@
 #include "scheduler/state/pool_joins.h"
 
 #include <limits.h>
+#include <stdcountof.h>
 #include <stddef.h>
 
 /* clang-format off */
@@ -61,7 +62,7 @@ static const struct verb_row verbs[] = {
 
 const struct syntax skep_syntax = {
     .verbs = verbs,
-    .verbs_count = sizeof verbs / sizeof verbs[0],
+    .verbs_count = countof(verbs),
     .common = common,
     .exit_codes = "Exit codes: 0 done, 1 the function or check failed, 2 usage error, 3 cluster "
                   "unreachable, 4 permission denied, 5 outcome unknown."};

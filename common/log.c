@@ -4,6 +4,7 @@
 
 #include <inttypes.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -217,7 +218,7 @@ size_t log_line(char *out, size_t out_size, enum log_format format, uint64_t uni
     put_text(&l, format == LOG_FORMAT_JSON ? "{" : "");
     const struct log_field head[] = {LOG_STR("time", stamp), LOG_STR("level", level_names[level]),
                                      LOG_STR("component", component), LOG_STR("event", event)};
-    put_fields(&l, format, head, sizeof head / sizeof head[0]);
+    put_fields(&l, format, head, countof(head));
     put_fields(&l, format, fields, count);
     size_t used = l.used;
     if (format == LOG_FORMAT_JSON) {

@@ -10,6 +10,7 @@
 #define COMMON_LOG_H
 
 #include <stdbool.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -50,8 +51,7 @@ size_t log_line(char *out, size_t out_size, enum log_format format, uint64_t uni
     do {                                                                                           \
         if (log_enabled(level)) {                                                                  \
             const struct log_field log_fields_[] = {{0}, ##__VA_ARGS__};                           \
-            log_write(level, event, log_fields_ + 1,                                               \
-                      sizeof log_fields_ / sizeof log_fields_[0] - 1);                             \
+            log_write(level, event, log_fields_ + 1, countof(log_fields_) - 1);                    \
         }                                                                                          \
     } while (0)
 #define LOG_DEBUG(event, ...) LOG_AT(LOG_LEVEL_DEBUG, event, ##__VA_ARGS__)

@@ -7,6 +7,7 @@
 #include "common/utf8.h"
 
 #include <math.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -119,7 +120,7 @@ static bool skip_labels(const char **at)
     size_t count = 2;
     do {
         const struct bytes name = bytes_of(*at, word_size(*at));
-        bool known = count == sizeof names / sizeof names[0];
+        bool known = count == countof(names);
         for (size_t i = 0; i < count; i++) {
             known = known || bytes_equal(names[i], name);
         }

@@ -6,6 +6,7 @@
 
 #include <inttypes.h>
 #include <limits.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/utsname.h>
@@ -69,7 +70,7 @@ static struct directory_source source_of(const char *type, const char *options)
     static const char *const local[] = {"btrfs",   "ext2",  "ext3", "ext4", "f2fs",
                                         "overlay", "tmpfs", "xfs",  "zfs"};
     struct directory_source source = {.is_local = false};
-    for (size_t i = 0; i < sizeof local / sizeof local[0]; i++) {
+    for (size_t i = 0; i < countof(local); i++) {
         source.is_local = source.is_local || strcmp(type, local[i]) == 0;
     }
     const char *address = strstr(options, ",addr=");

@@ -3,6 +3,7 @@
 #include "common/units.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
@@ -89,7 +90,7 @@ static const char *unit_of(const char *key)
         return NULL; /* "rate" stands beside it, and says more. */
     }
     const char *end = strrchr(key, '_');
-    for (size_t i = 0; end != NULL && end != key && i < sizeof units / sizeof units[0]; i++) {
+    for (size_t i = 0; end != NULL && end != key && i < countof(units); i++) {
         if (strcmp(end, units[i]) == 0) {
             return end;
         }

@@ -2,6 +2,7 @@
 
 #include "common/utf8.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 #define BLANKS " \t"
@@ -84,7 +85,7 @@ static bool label_identifies_target(struct bytes name)
 {
     static const char *const labels[] = {"job",      "instance", "namespace",
                                          "function", "revision", "node"};
-    for (size_t i = 0; i < sizeof labels / sizeof labels[0]; i++) {
+    for (size_t i = 0; i < countof(labels); i++) {
         if (equals(name, labels[i])) {
             return true;
         }

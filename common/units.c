@@ -4,6 +4,7 @@
 #include "common/utf8.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
@@ -104,7 +105,7 @@ static size_t printed_size(const char *text, size_t size)
         return one[0] >= ' ' && one[0] < 0x7F && one[0] != '"' && one[0] != '\\' ? bytes : 0;
     }
     uint32_t code = code_of((const unsigned char *)one, bytes);
-    for (size_t i = 0; i < sizeof hidden / sizeof hidden[0]; i++) {
+    for (size_t i = 0; i < countof(hidden); i++) {
         if (code >= hidden[i].first && code <= hidden[i].last) {
             return 0;
         }
@@ -323,7 +324,7 @@ static struct status not_a_unit(enum unit unit, const char *text, size_t size, s
 struct status unit_parse(enum unit unit, const char *text, size_t size, uint64_t *out,
                          struct errmsg *msg)
 {
-    CHECK((size_t)unit < sizeof units / sizeof units[0]);
+    CHECK((size_t)unit < countof(units));
     struct reader r = {unit, text, text + size};
     enum status_code code = size > UNIT_TEXT_BYTES_MAX ? STATUS_INVALID : STATUS_OK;
     uint64_t value = 0;
@@ -373,7 +374,7 @@ static void decimals_format(uint64_t value, uint64_t one, const char *suffix,
 static void rate_format(uint64_t value, char out[UNIT_STRING_BYTES])
 {
     static const struct suffix periods[] = {{"/s", 1}, {"/m", 60}, {"/h", 3600}, {"/d", 86400}};
-    for (size_t i = 0; i < sizeof periods / sizeof periods[0]; i++) {
+    for (size_t i = 0; i < countof(periods); i++) {
         uint64_t scaled, back;
         if (__builtin_mul_overflow(value, periods[i].factor, &scaled) ||
             scaled > UINT64_MAX - NANO) {
@@ -392,7 +393,7 @@ static void rate_format(uint64_t value, char out[UNIT_STRING_BYTES])
 
 void unit_format(enum unit unit, uint64_t value, char out[UNIT_STRING_BYTES])
 {
-    CHECK((size_t)unit < sizeof units / sizeof units[0]);
+    CHECK((size_t)unit < countof(units));
     if (unit == UNIT_RATE) {
         rate_format(value, out);
         return;

@@ -1,5 +1,6 @@
 #include "common/utf8.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 size_t utf8_size(const char *from)
@@ -16,7 +17,7 @@ size_t utf8_size(const char *from)
     if (text[0] < 0x80) {
         return text[0] == '\0' ? 0 : 1;
     }
-    for (size_t i = 0; i < sizeof forms / sizeof forms[0]; i++) {
+    for (size_t i = 0; i < countof(forms); i++) {
         if (text[0] < forms[i].first_min || text[0] > forms[i].first_max) {
             continue;
         }

@@ -1,5 +1,6 @@
 #include "proto/image_run.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -17,7 +18,7 @@ static bool texts_fit(const struct text *texts, size_t count)
 static bool user_fits(const struct image_run *run)
 {
     const struct text texts[] = {{run->user}, {run->user_error}, {run->home}};
-    bool fits = texts_fit(texts, sizeof texts / sizeof texts[0]) && run->uid <= IMAGE_ID_MAX &&
+    bool fits = texts_fit(texts, countof(texts)) && run->uid <= IMAGE_ID_MAX &&
                 run->gid <= IMAGE_ID_MAX && run->groups_count <= IMAGE_RUN_LIST_MAX;
     for (size_t i = 0; i < run->groups_count && fits; i++) {
         fits = run->groups[i].gid <= IMAGE_ID_MAX;

@@ -11,6 +11,7 @@
 #include "common/store/digest.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdio.h>
 
 /* hash is the token's SHA-256. NOMEM. */
@@ -21,7 +22,7 @@ static inline struct status invitation_token(const struct digest *secret, uint64
     const int size = snprintf(label, sizeof label, "skep-invitation:%" PRIu64 ":", for_ms);
     const struct bytes parts[] = {bytes_of(label, (size_t)size),
                                   bytes_of(secret->v, sizeof secret->v)};
-    TRY(digest_of(parts, sizeof parts / sizeof parts[0], hash));
+    TRY(digest_of(parts, countof(parts), hash));
     memcpy(token, TOKEN_PREFIX, sizeof TOKEN_PREFIX);
     digest_format(hash, token + strlen(TOKEN_PREFIX));
     const struct bytes text = bytes_of(token, TOKEN_STRING_BYTES - 1);

@@ -1,5 +1,6 @@
 #include "proto/log_search.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 enum { WINDOW_BYTES = 4096 };
@@ -13,7 +14,7 @@ static uint32_t lower(uint32_t c)
                   {0x139, 0x147, 1},  {0x14A, 0x176, 1},  {0x179, 0x17D, 1},  {0x386, 0x386, 38},
                   {0x388, 0x38A, 37}, {0x38C, 0x38C, 64}, {0x38E, 0x38F, 63}, {0x391, 0x3AB, 32},
                   {0x3C2, 0x3C2, 1},  {0x400, 0x40F, 80}, {0x410, 0x42F, 32}, {0x490, 0x4BE, 1}};
-    for (size_t i = 0; i < sizeof ranges / sizeof ranges[0]; i++) {
+    for (size_t i = 0; i < countof(ranges); i++) {
         if (c >= ranges[i].first && c <= ranges[i].last) {
             return ranges[i].add == 1 && (c - ranges[i].first) % 2 == 1 ? c : c + ranges[i].add;
         }

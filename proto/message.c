@@ -3,6 +3,7 @@
 #include "common/arena.h"
 #include "proto/volumes.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 /* Deep copies, made from the rows like the structs themselves. */
@@ -276,7 +277,7 @@ const char *isolation_verdict_name(uint32_t verdict)
                                         [ISOLATION_NOT_APPLICABLE] = "not applicable",
                                         [ISOLATION_NOT_RUN] = "not run",
                                         [ISOLATION_OFF] = "off"};
-    return verdict < sizeof names / sizeof names[0] ? names[verdict] : "unknown";
+    return verdict < countof(names) ? names[verdict] : "unknown";
 }
 
 const char *snapshot_state_name(uint32_t state)
@@ -287,7 +288,7 @@ const char *snapshot_state_name(uint32_t state)
                                         [SNAPSHOT_QUARANTINED] = "quarantined",
                                         [SNAPSHOT_REFUSED] = "refused",
                                         [SNAPSHOT_STALE] = "stale"};
-    return state < sizeof names / sizeof names[0] ? names[state] : "unknown";
+    return state < countof(names) ? names[state] : "unknown";
 }
 
 const char *gpu_state_name(uint32_t state)
@@ -297,14 +298,14 @@ const char *gpu_state_name(uint32_t state)
         [GPU_STATE_STARTING] = "starting",  [GPU_STATE_OK] = "ok",
         [GPU_STATE_FAILING] = "failing",    [GPU_STATE_SILENT] = "silent",
         [GPU_STATE_SIMULATED] = "simulated"};
-    return state < sizeof names / sizeof names[0] ? names[state] : "unknown";
+    return state < countof(names) ? names[state] : "unknown";
 }
 
 const char *gpu_health_name(uint32_t health)
 {
     static const char *const names[] = {
         [GPU_HEALTH_OK] = "ok", [GPU_HEALTH_DEGRADED] = "degraded", [GPU_HEALTH_FAILED] = "failed"};
-    return health < sizeof names / sizeof names[0] ? names[health] : "unknown";
+    return health < countof(names) ? names[health] : "unknown";
 }
 
 const char *arg_find(const struct admin *a, const char *key)

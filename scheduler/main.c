@@ -15,6 +15,7 @@
 #include <openssl/crypto.h>
 #include <popt.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -219,7 +220,7 @@ int main(int argc, const char **argv)
     (void)poptFreeContext(context);
     char *const texts[] = {o.config, o.token_file, o.name,       o.address,
                            o.data,   o.config_out, o.cluster_key};
-    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+    for (size_t i = 0; i < countof(texts); i++) {
         free(texts[i]);
     }
     return code;

@@ -16,6 +16,7 @@
 #include <errno.h>
 #include <grp.h>
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -112,7 +113,7 @@ static struct status keys_put_aside(const char *data, struct errmsg *msg)
 static struct status stats_delete(const char *data, struct errmsg *msg)
 {
     static const char *const names[] = {"stats", "stats.new"};
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         char path[CONFIG_PATH_BYTES_MAX + 16];
         (void)snprintf(path, sizeof path, "%s/%s", data, names[i]);
         if (unlink(path) != 0 && errno != ENOENT) {

@@ -7,10 +7,11 @@
 #include "simulations/operators.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <string.h>
 
 static struct release_step steps[] = {{300}, {600}};
-enum { STEPS = sizeof steps / sizeof steps[0] };
+enum { STEPS = countof(steps) };
 
 /* An instance that a leader has ordered. */
 struct ordered {

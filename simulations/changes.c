@@ -3,6 +3,8 @@
 #include "simulations/ledger.h"
 #include "simulations/operators.h"
 
+#include <stdcountof.h>
+
 enum { CHANGES = 8, POLL_MS = 250, DRAINED_MS_MAX = 20000, MIN_MAX = 3 };
 enum { HOLD_MS = 40000, FAILING_MS = 20000 };
 
@@ -112,7 +114,7 @@ static void change(struct world *w, void *data, uint64_t random)
     world_stream_use(w, FEATURE_CHANGES);
     struct function_record *r = &w->ledger->records[world_below(w, w->functions_count)];
     const size_t first = w->manifests != NULL && r->function->tree.member ? 3 : 0;
-    const size_t count = sizeof actions / sizeof actions[0] - !world_has(w, FEATURE_NESTED);
+    const size_t count = countof(actions) - !world_has(w, FEATURE_NESTED);
     actions[first + world_below(w, count - first)](w, r);
 }
 

@@ -9,6 +9,7 @@
 #include "simulations/spawners.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <string.h>
 
 enum { CORE_CHECK_US = 20000, SLOW_CORE_CHECK_US = 250000, RARE_CORE_CHECK_US = 5000000 };
@@ -215,7 +216,7 @@ void checks_moved(struct checks *c, const struct scheduler *s, uint64_t index,
         const struct job *j = jobs_find(&core_catalog(s->core)->jobs, *invocation_of(cmd));
         allowed = j->function->hold != 0; /* A hold is never a dead letter. */
     }
-    for (size_t i = 0; i < sizeof legal / sizeof legal[0]; i++) {
+    for (size_t i = 0; i < countof(legal); i++) {
         allowed = allowed ||
                   (legal[i].type == cmd->type && legal[i].from == c->moving && legal[i].to == now);
     }

@@ -4,6 +4,8 @@
 #include "simulations/residents.h"
 #include "simulations/spawners.h"
 
+#include <stdcountof.h>
+
 enum { REFILL_MS = 50, CALL_TIMEOUT_MS = 20000, BURST_GAP_MS = 40000 };
 
 static const char *const namespaces[LOAD_NAMESPACES_MAX] = {"t0", "t1", "t2"};
@@ -220,7 +222,7 @@ static void change_draw(struct world *w)
 void contention_end(struct world *w)
 {
     for (uint32_t k = 0; k < w->contention->namespaces; k++) {
-        for (size_t q = 0; q < sizeof quotas / sizeof quotas[0]; q++) {
+        for (size_t q = 0; q < countof(quotas); q++) {
             share_set(w, world_now(w), k, quotas[q], "");
         }
     }

@@ -8,6 +8,7 @@
 #include "simulations/stores.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 
 enum {
     NORMAL_DISK_MIN_US = 100,
@@ -463,7 +464,7 @@ static void fault_inject(struct world *w, void *data, uint64_t random)
 
 void faults_plan(struct world *w, enum feature feature)
 {
-    for (size_t r = 0; r < sizeof rows / sizeof rows[0]; r++) {
+    for (size_t r = 0; r < countof(rows); r++) {
         if (rows[r].feature != feature) {
             continue;
         }

@@ -18,6 +18,7 @@
 #include "simulations/services.h"
 #include "simulations/versions.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 #define F(name) FEATURE_BIT(name)
@@ -276,7 +277,7 @@ static const struct {
      STORE_LOAD | LINK_FAULTS | NEW_LEADERS | F(AGENT_CRASHES) | F(NODE_LOSSES) | F(CANARIES)},
 };
 
-enum { PRESETS = sizeof presets / sizeof presets[0] };
+enum { PRESETS = countof(presets) };
 
 /* ---- Sets ---- */
 
@@ -438,7 +439,7 @@ static bool word_parse(const char *word, size_t size, uint64_t *set)
         const char *name;
         uint64_t features;
     } groups[] = {{"all", FEATURE_ALL}, {"faults", feature_faults()}, {"none", 0}};
-    for (size_t i = 0; i < sizeof groups / sizeof groups[0]; i++) {
+    for (size_t i = 0; i < countof(groups); i++) {
         if (is_named(groups[i].name, word, size)) {
             *set |= groups[i].features;
             return true;

@@ -6,6 +6,7 @@
 #include "simulations/spawners.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <string.h>
 
 enum { PEOPLE = 5, SCOPES = 4, PAUSE_MS = 25, GAINS_MIN = 3, EXTRA_STEPS_MAX = 200 };
@@ -178,12 +179,10 @@ static void ask(struct keepers *k, struct scheduler *leader)
                        : strncmp(action, "role.", 5) == 0       ? "own"
                        : strncmp(action, "namespace.", 10) == 0 ? "team"
                                                                 : other;
-    const struct message m = {.type = MESSAGE_ADMIN,
-                              .request = ++k->request,
-                              .admin = {.action = action,
-                                        .name = name,
-                                        .args = args,
-                                        .args_count = sizeof args / sizeof args[0]}};
+    const struct message m = {
+        .type = MESSAGE_ADMIN,
+        .request = ++k->request,
+        .admin = {.action = action, .name = name, .args = args, .args_count = countof(args)}};
     k->encode.size = 0;
     CHECK(status_is_ok(message_encode(&m, &k->encode)));
     world_trace(w, "%s asks %s %s", p->endpoint->name, action, name);

@@ -4,6 +4,8 @@
 #include "simulations/operators.h"
 #include "simulations/racers.h"
 
+#include <stdcountof.h>
+
 void plans_admin(struct world *w)
 {
     uint64_t now = world_now(w), part = w->shape.seconds * SECOND_US / 10;
@@ -76,7 +78,7 @@ void plans_growth(struct world *w)
         {7, 0, false}, {8, 1, true},  {9, 4, false},
     };
     uint64_t now = world_now(w), part = w->shape.seconds * SECOND_US / 12;
-    for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
+    for (size_t i = 0; i < countof(steps); i++) {
         void (*step)(struct operators *, uint64_t, uint32_t) =
             steps[i].leaves ? operators_leave : operators_join;
         step(w->operators, now + steps[i].part * part, steps[i].scheduler);

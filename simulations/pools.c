@@ -9,6 +9,7 @@
 #include "simulations/spawners.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <string.h>
 
 enum {
@@ -155,7 +156,7 @@ static void change(struct world *w, void *data, uint64_t random)
     }
     w->streams[FEATURE_POOLS] = random;
     world_stream_use(w, FEATURE_POOLS);
-    changes[world_below(w, sizeof changes / sizeof changes[0])](w);
+    changes[world_below(w, countof(changes))](w);
     const uint64_t pause_us = SECOND_US + world_around(w, CHANGE_EVERY_S * SECOND_US);
     world_after(w, pause_us, change, data, world_random(w));
 }
@@ -224,7 +225,7 @@ static void fault(struct world *w, void *data, uint64_t random)
     }
     w->streams[FEATURE_CLOUD_FAULTS] = random;
     world_stream_use(w, FEATURE_CLOUD_FAULTS);
-    faults[world_below(w, sizeof faults / sizeof faults[0])](w);
+    faults[world_below(w, countof(faults))](w);
     const uint64_t pause_us = SECOND_US + world_around(w, FAULT_EVERY_S * SECOND_US);
     world_after(w, pause_us, fault, data, world_random(w));
 }
@@ -358,7 +359,7 @@ static const struct stage {
     {deletion_begin, is_deleted, POOL_SURPLUS_S, "the pool is not deleted"},
 };
 
-enum { STAGES = sizeof stages / sizeof stages[0] };
+enum { STAGES = countof(stages) };
 
 static void stage_step(struct world *w, struct scheduler *leader)
 {

@@ -29,6 +29,7 @@
 #include "simulations/writers.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <string.h>
 
 enum {
@@ -237,7 +238,7 @@ static const struct other_world {
     {"disks", "a majority restarts with empty disks; takes no bugs", run_disks},
 };
 
-enum { OTHER_WORLDS = sizeof other_worlds / sizeof other_worlds[0] };
+enum { OTHER_WORLDS = countof(other_worlds) };
 
 static const struct other_world *other_world_find(const char *scenario)
 {

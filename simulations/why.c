@@ -10,6 +10,7 @@
 #include "simulations/pools.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -279,7 +280,7 @@ static void answer_read(void *data, const struct message *m)
         if (console_field(row, "times")[0] != '\0') {
             continue;
         }
-        for (const struct cause *c = causes; c < causes + sizeof causes / sizeof causes[0]; c++) {
+        for (const struct cause *c = causes; c < causes + countof(causes); c++) {
             if (strcmp(console_field(row, "kind"), c->kind) != 0 ||
                 strstr(text, c->words) == NULL) {
                 continue;

@@ -6,6 +6,7 @@
 #include <dirent.h>
 #include <fcntl.h>
 #include <linux/magic.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -23,7 +24,7 @@ static bool is_dm_crypt(int device)
     if (!file_read_text(device, "dm/uuid", 0, uuid, sizeof uuid)) {
         return false;
     }
-    for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {
+    for (size_t i = 0; i < countof(types); i++) {
         if (strncmp(uuid, types[i], strlen(types[i])) == 0) {
             return true;
         }

@@ -10,6 +10,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <linux/fscrypt.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -54,7 +55,7 @@ static struct status mount_make(const char *device, int *mount_fd, struct errmsg
     AUTO_CLOSE int fs = fsopen("ext4", FSOPEN_CLOEXEC);
     bool good = fs >= 0 && fsconfig(fs, FSCONFIG_SET_STRING, "source", device, 0) == 0 &&
                 fsconfig(fs, FSCONFIG_SET_STRING, "errors", "remount-ro", 0) == 0;
-    for (size_t i = 0; good && i < sizeof flags / sizeof flags[0]; i++) {
+    for (size_t i = 0; good && i < countof(flags); i++) {
         good = fsconfig(fs, FSCONFIG_SET_FLAG, flags[i], NULL, 0) == 0;
     }
     if (good && fsconfig(fs, FSCONFIG_CMD_CREATE, NULL, NULL, 0) == 0) {

@@ -12,6 +12,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mount.h>
@@ -188,7 +189,7 @@ struct status image_file_finish(const char *folder, const struct digest *image, 
 void image_file_evict(const char *folder, const struct digest *image)
 {
     static const char *const suffixes[] = {"chunks", "erofs", "part"};
-    for (size_t k = 0; k < sizeof suffixes / sizeof suffixes[0]; k++) {
+    for (size_t k = 0; k < countof(suffixes); k++) {
         char path[IMAGE_FILE_PATH_BYTES];
         image_file_path(folder, image, suffixes[k], path);
         (void)unlink(path);

@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mount.h>
@@ -32,7 +33,7 @@ static void path_of(const char *data, char out[VAULT_PATH_BYTES])
 static const char *host_method_of(const char *data)
 {
     static const char *const caches[] = {"chunks", "code", "images", "volumes"};
-    for (size_t i = 0; i < sizeof caches / sizeof caches[0]; i++) {
+    for (size_t i = 0; i < countof(caches); i++) {
         char path[PATH_MAX];
         (void)snprintf(path, sizeof path, "%s/%s", data, caches[i]);
         if (access(path, F_OK) == 0 && disk_encryption_of(path) == NULL) {

@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <fnmatch.h>
 #include <net/if.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -164,7 +165,7 @@ static void pci_copy(struct copy *c, const char *link)
         return;
     }
     entry_copy(c, link);
-    for (size_t i = 0; i < sizeof pci_names / sizeof pci_names[0]; i++) {
+    for (size_t i = 0; i < countof(pci_names); i++) {
         if (path_join(path, directory, pci_names[i])) {
             entry_copy(c, path);
         }
@@ -210,7 +211,7 @@ static void modules_put(struct copy *c)
 {
     static const char *const names[] = {"nvidia", "nvidia_uvm", "nvidia_modeset"};
     size_t size = 0;
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         char path[PATH_BYTES];
         if (path_join(path, "/sys/module", names[i]) && access(path, F_OK) == 0) {
             size += (size_t)snprintf(c->text + size, sizeof c->text - size,
@@ -265,7 +266,7 @@ int gpu_files_copy(int sys_fd, const char *parent)
     c->parent = parent;
     matches_visit(c, "/sys/bus/pci/devices", "/*", pci_copy);
     matches_visit(c, "/sys/class/pci_bus", "/*", pci_copy);
-    for (size_t i = 0; i < sizeof patterns / sizeof patterns[0]; i++) {
+    for (size_t i = 0; i < countof(patterns); i++) {
         matches_visit(c, "", patterns[i], entry_copy);
     }
     modules_put(c);

@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/sched.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,7 +25,7 @@ struct swap {
 static uint32_t swap_apply(struct swap s, uint32_t id, uint32_t *run)
 {
     const uint32_t edges[] = {s.a, s.a + s.count, s.b, s.b + s.count};
-    for (size_t i = 0; i < sizeof edges / sizeof edges[0]; i++) {
+    for (size_t i = 0; i < countof(edges); i++) {
         if (edges[i] > id && edges[i] - id < *run) {
             *run = edges[i] - id;
         }

@@ -25,6 +25,7 @@
 #include <poll.h>
 #include <sched.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -139,7 +140,7 @@ struct ends {
 static void ends_close(struct ends *e)
 {
     int *all[] = {e->report, e->log, e->order, e->sentry};
-    for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {
+    for (size_t i = 0; i < countof(all); i++) {
         cleanup_close(&all[i][0]);
         cleanup_close(&all[i][1]);
         all[i][0] = -1;
@@ -332,7 +333,7 @@ static struct status sentry_fork(const struct walls *w, struct ends *e, const st
     }
     out->sentry_pid = pid;
     int *theirs[] = {&e->report[1], &e->log[1], &e->order[1], &e->sentry[0], &e->sentry[1]};
-    for (size_t i = 0; i < sizeof theirs / sizeof theirs[0]; i++) {
+    for (size_t i = 0; i < countof(theirs); i++) {
         cleanup_close(theirs[i]); /* So that ends are seen. */
         *theirs[i] = -1;
     }

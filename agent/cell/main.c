@@ -21,6 +21,7 @@
 #include <linux/capability.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -90,7 +91,7 @@ static bool blank_wait(struct cell *c, int timeout_ms, struct errmsg *msg)
     }
     int n = 0;
     do {
-        n = poll(polls, sizeof polls / sizeof polls[0], timeout_ms);
+        n = poll(polls, countof(polls), timeout_ms);
     } while (n < 0 && errno == EINTR);
     if (polls[0].revents == 0) {
         if (polls[2].revents != 0) {

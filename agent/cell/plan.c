@@ -9,6 +9,7 @@
 #include <linux/capability.h>
 #include <linux/securebits.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -135,7 +136,7 @@ static uint32_t add_volume(struct builder *b, const struct cell_mount *m, int in
 }
 
 static const char *const devices[] = {"null", "zero", "full", "random", "urandom", "tty"};
-enum { DEVICES_COUNT = sizeof devices / sizeof devices[0] };
+enum { DEVICES_COUNT = countof(devices) };
 static_assert((int)DEVICES_COUNT + (int)CELL_DEVICES_MAX <= (int)PLAN_DEVICES_MAX,
               "each device has its tree");
 
@@ -291,7 +292,7 @@ static void add_dev(struct builder *b, const struct cell_spec *spec, const struc
     for (size_t i = 0; i < spec->devices_count; i++) {
         add_attach(b, spec->devices[i].target, trees->own_devices[i], STEP_TARGET_FILE);
     }
-    for (size_t i = 0; i < sizeof links / sizeof links[0]; i++) {
+    for (size_t i = 0; i < countof(links); i++) {
         add(b, (struct step){.kind = STEP_LINK, .path = links[i][0], .text = links[i][1]});
     }
     /* It stays empty without terminals. A blank cell does not know yet whether it gets them. */

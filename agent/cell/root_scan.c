@@ -7,6 +7,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -61,7 +62,7 @@ static const char *const host_etc[] = {
 static bool name_is_ours(const char *path)
 {
     static const char *const ours[] = {"/proc", "/dev", "/sys", "/tmp"};
-    for (size_t i = 0; i < sizeof ours / sizeof ours[0]; i++) {
+    for (size_t i = 0; i < countof(ours); i++) {
         if (strcmp(path, ours[i]) == 0) {
             return true;
         }
@@ -229,7 +230,7 @@ static bool is_listed(const char *list, const char *name)
 
 static bool etc_is_shown(const struct cell_spec *spec, const char *name)
 {
-    for (size_t i = 0; i < sizeof host_etc / sizeof host_etc[0]; i++) {
+    for (size_t i = 0; i < countof(host_etc); i++) {
         const char *shown = host_etc[i];
         size_t size = strcspn(shown, "*");
         if (strncmp(name, shown, size) == 0 && (shown[size] == '*' || name[size] == '\0')) {
@@ -263,7 +264,7 @@ static struct status scan_etc(struct scan *s)
 
 static struct status scan_host(struct scan *s)
 {
-    for (size_t i = 0; i < sizeof host_entries / sizeof host_entries[0]; i++) {
+    for (size_t i = 0; i < countof(host_entries); i++) {
         const struct host_entry *e = &host_entries[i];
         TRY(scan_name(s, e->path, e->path, e->optional));
     }
@@ -273,7 +274,7 @@ static struct status scan_host(struct scan *s)
 bool root_scan_shows(const struct cell_spec *spec, const char *path)
 {
     char name[NAME_MAX + 1];
-    for (size_t i = 0; i < sizeof host_entries / sizeof host_entries[0]; i++) {
+    for (size_t i = 0; i < countof(host_entries); i++) {
         if (path_is_within(path, host_entries[i].path)) {
             return true;
         }

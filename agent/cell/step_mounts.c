@@ -9,6 +9,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mount.h>
@@ -221,7 +222,7 @@ struct status step_mounts_points_make(const struct step_mounts *s, int root_fd, 
 static const char *covered_find(const struct cell_spec *spec, int root_fd)
 {
     static const char *const own[] = {"/dev", "/proc", "/sys"};
-    enum { OWN = sizeof own / sizeof own[0] };
+    enum { OWN = countof(own) };
     for (size_t i = 0; i < OWN + spec->mounts_count; i++) {
         const char *path = i < OWN ? own[i] : spec->mounts[i - OWN].target;
         AUTO_CLOSE int fd = root_open_path(root_fd, path, 0, RESOLVE_NO_XDEV);

@@ -8,6 +8,7 @@
 #include "common/folders.h"
 
 #include <errno.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mount.h>
@@ -142,7 +143,7 @@ int system_files_open(struct system_files *f, const struct cell_spec *spec)
     f->proc_fd = filesystem_open("proc", proc);
     f->sys_fd = f->proc_fd >= 0 ? filesystem_open("tmpfs", sys) : -1;
     bool good = f->sys_fd >= 0;
-    for (size_t i = 0; good && i < sizeof directories / sizeof directories[0]; i++) {
+    for (size_t i = 0; good && i < countof(directories); i++) {
         good = mkdirat(f->sys_fd, directories[i], 0755) == 0;
     }
     if (!good || !cpus_put(f) || !sources_put(f->sys_fd)) {
@@ -247,7 +248,7 @@ static ssize_t listing_bytes(int proc)
 /* `real` is the kernel's /proc/sys, which is covered by now. A kernel may lack a setting. */
 static int settings_mount(const struct system_files *f, int real)
 {
-    for (size_t i = 0; i < sizeof settings / sizeof settings[0]; i++) {
+    for (size_t i = 0; i < countof(settings); i++) {
         char path[64];
         (void)snprintf(path, sizeof path, "/proc/sys/%s", settings[i]);
         if (mknodat(f->sources_fd, path + 1, S_IFREG | 0444, 0) != 0) {
@@ -310,7 +311,7 @@ void system_files_hide_net(void)
     static const char *const names[] = {"protocols", "ptype",        "rt_acct",
                                         "sockstat",  "softnet_stat", "stat"};
     AUTO_CLOSE int net = open("/proc/self/net", O_PATH | O_CLOEXEC);
-    for (size_t i = 0; net >= 0 && i < sizeof names / sizeof names[0]; i++) {
+    for (size_t i = 0; net >= 0 && i < countof(names); i++) {
         (void)!fchmodat(net, names[i], 0500, 0);
     }
 }

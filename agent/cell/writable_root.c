@@ -13,6 +13,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -72,7 +73,7 @@ static struct status points_make(int root_fd, const struct cell_spec *spec,
         {.path = "/etc/hosts", .is_file = true, .skipped = is_step},
         {.path = CELL_SECRETS_FOLDER, .skipped = spec->secret_files == 0},
     };
-    for (size_t i = 0; i < sizeof points / sizeof points[0]; i++) {
+    for (size_t i = 0; i < countof(points); i++) {
         const char *path = points[i].path;
         if (!points[i].skipped &&
             (!mount_point_make(root_fd, path, points[i].is_file, O_NOFOLLOW, ids) ||

@@ -7,6 +7,7 @@
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/netfilter/nfnetlink_conntrack.h>
 #include <netinet/in.h>
+#include <stdcountof.h>
 #include <string.h>
 #include <sys/socket.h>
 
@@ -140,7 +141,7 @@ static int on_entry(const struct nlmsghdr *entry, void *arg)
         return MNL_CB_OK;
     }
     begin(&q, IPCTNL_MSG_CT_DELETE, 0, f->v6);
-    for (size_t i = 0; i < sizeof types / sizeof *types; i++) {
+    for (size_t i = 0; i < countof(types); i++) {
         const struct nlattr *a = all.of[types[i]];
         /* Without its tuple a request would delete all entries. */
         if (a != NULL &&

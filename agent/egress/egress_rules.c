@@ -4,6 +4,7 @@
 #include "common/hash.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -286,7 +287,7 @@ void egress_shut_text(const char *table, char out[EGRESS_SHUT_BYTES])
 {
     static const char *const hooks[] = {"forward", "input"};
     int size = snprintf(out, EGRESS_SHUT_BYTES, "add table inet %s\n", table);
-    for (size_t i = 0; i < sizeof hooks / sizeof *hooks; i++) {
+    for (size_t i = 0; i < countof(hooks); i++) {
         size += snprintf(out + size, EGRESS_SHUT_BYTES - (size_t)size,
                          "add chain inet %s shut_%s { type filter hook %s priority -1; }\n"
                          "add rule inet %s shut_%s iifname \"" EGRESS_LINK_PREFIX "*\" drop\n",

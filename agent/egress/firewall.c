@@ -3,6 +3,7 @@
 #include "agent/egress/egress_rules.h"
 #include "agent/egress/nft.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -109,7 +110,7 @@ static void describe(const json_t *chain, const json_t *table, struct firewall_b
                    "for way in iif oif; do nft insert rule %s ${way}name '\"" EGRESS_LINK_PREFIX
                    "*\"' accept; done",
                    place);
-    for (size_t i = sizeof programs / sizeof programs[0]; i-- > 0;) {
+    for (size_t i = countof(programs); i-- > 0;) {
         if (has_name(table, programs[i].name)) {
             program = programs[i].program;
             (void)snprintf(out->fix, sizeof out->fix, "%s", programs[i].fix);

@@ -7,6 +7,7 @@
 
 #include <jansson.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -314,7 +315,7 @@ static struct status version_check(struct decoder *d, const json_t *root)
     if (version != NULL && strncmp(version, "1.", 2) == 0) {
         return status_ok(); /* Later ones add fields, which no cell needs. */
     }
-    for (size_t i = 0; version != NULL && i < sizeof known / sizeof known[0]; i++) {
+    for (size_t i = 0; version != NULL && i < countof(known); i++) {
         if (strncmp(version, known[i], 3) == 0 && (version[3] == '.' || version[3] == '\0')) {
             return status_ok();
         }

@@ -1,5 +1,6 @@
 #include "agent/gpu/clean.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -31,10 +32,10 @@ static void sweep(struct clean *c)
 static struct clean_device *device_get(struct clean *c, const char *uuid)
 {
     struct clean_device *d = device_of(c, uuid);
-    if (d == NULL && c->count == sizeof c->devices / sizeof c->devices[0]) {
+    if (d == NULL && c->count == countof(c->devices)) {
         sweep(c);
     }
-    if (d == NULL && c->count < sizeof c->devices / sizeof c->devices[0]) {
+    if (d == NULL && c->count < countof(c->devices)) {
         d = &c->devices[c->count++];
         *d = (struct clean_device){.here = true};
         (void)snprintf(d->uuid, sizeof d->uuid, "%s", uuid);

@@ -4,6 +4,7 @@
 #include "agent/gpu/gpu.h"
 #include "agent/gpu/parked.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,7 +25,7 @@ static uint32_t major_of(const char *version)
 static bool card_accepts(const char *model)
 {
     static const char *const desktop_brands[] = {"GeForce", "Quadro", "RTX", "TITAN"};
-    for (size_t i = 0; i < sizeof desktop_brands / sizeof desktop_brands[0]; i++) {
+    for (size_t i = 0; i < countof(desktop_brands); i++) {
         if (strcasestr(model, desktop_brands[i]) != NULL) {
             return false;
         }

@@ -3,6 +3,7 @@
 #include "common/clock.h"
 #include "common/dates.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -47,7 +48,7 @@ enum { XID_POWER = 54 }; /* a power cable is not as it should be: the device is 
 
 uint32_t xid_health(uint32_t xid)
 {
-    for (size_t i = 0; i < sizeof harmless / sizeof harmless[0]; i++) {
+    for (size_t i = 0; i < countof(harmless); i++) {
         if (harmless[i].first <= xid && xid <= harmless[i].last) {
             return GPU_HEALTH_OK;
         }
@@ -95,7 +96,7 @@ static struct gpu_errors *errors_of(struct devices *d, const char *uuid, bool ma
         return NULL;
     }
     /* MIG instances come and go, so a full table gives up the entry of a device that has gone. */
-    size_t at = d->errors_count < sizeof d->errors / sizeof d->errors[0] ? d->errors_count++ : 0;
+    size_t at = d->errors_count < countof(d->errors) ? d->errors_count++ : 0;
     while (at + 1 < d->errors_count && is_present(d, d->errors[at].uuid)) {
         at++;
     }

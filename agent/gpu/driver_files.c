@@ -5,11 +5,10 @@
 #include <dirent.h>
 #include <fnmatch.h>
 #include <limits.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
-
-#define COUNT(list) (sizeof(list) / sizeof(list)[0])
 
 /* Most libraries end in the driver's version. These have versions of their own. */
 static const char *const other_libraries[] = {"libnvidia-nvvm70.so.*", "libnvidia-egl-*.so.*.*"};
@@ -68,7 +67,7 @@ static bool has_version(const char *name, const char *version)
 
 static bool is_library(const struct search *s, const char *name)
 {
-    for (size_t i = 0; i < COUNT(other_libraries); i++) {
+    for (size_t i = 0; i < countof(other_libraries); i++) {
         if (fnmatch(other_libraries[i], name, 0) == 0) {
             return true;
         }
@@ -99,7 +98,7 @@ static struct status all_libraries_add(struct search *s)
 {
     static const char *const usual[] = {ARCH_LIBRARY_DIRECTORY, "/usr/lib64"};
     TRY(libraries_add(s, s->place.directory));
-    for (size_t i = 0; i < COUNT(usual); i++) {
+    for (size_t i = 0; i < countof(usual); i++) {
         if (strcmp(usual[i], s->place.directory) != 0) {
             TRY(libraries_add(s, usual[i]));
         }
@@ -112,8 +111,8 @@ static struct status programs_add(struct search *s)
     char own[PATH_MAX + sizeof "/bin"];
     (void)snprintf(own, sizeof own, "%s/bin", s->prefix);
     const char *const directories[] = {own, "/usr/bin", "/usr/local/bin"};
-    for (size_t i = 0; i < COUNT(programs); i++) {
-        for (size_t k = 0; k < COUNT(directories); k++) {
+    for (size_t i = 0; i < countof(programs); i++) {
+        for (size_t k = 0; k < countof(directories); k++) {
             TRY(file_add(s, directories[k], programs[i], "/usr/bin"));
         }
     }
@@ -125,8 +124,8 @@ static struct status settings_add(struct search *s)
     char own[PATH_MAX + sizeof "/share"];
     (void)snprintf(own, sizeof own, "%s/share", s->prefix);
     const char *const directories[] = {"/etc", "/usr/local/share", "/usr/share", own, s->prefix};
-    for (size_t i = 0; i < COUNT(settings); i++) {
-        for (size_t k = 0; k < COUNT(directories); k++) {
+    for (size_t i = 0; i < countof(settings); i++) {
+        for (size_t k = 0; k < countof(directories); k++) {
             TRY(file_add(s, directories[k], settings[i].name, settings[i].inside));
         }
     }
@@ -150,7 +149,7 @@ struct status driver_files_add(struct driver_place place, struct arena *a, struc
     TRY(programs_add(&s));
     TRY(settings_add(&s));
     /* A socket whose daemon does not run is left out later, as from a CDI file. */
-    for (size_t i = 0; i < COUNT(sockets); i++) {
+    for (size_t i = 0; i < countof(sockets); i++) {
         TRY(mount_add(&s, sockets[i], sockets[i]));
     }
     to->cuda_compat = true;

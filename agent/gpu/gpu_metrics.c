@@ -3,6 +3,7 @@
 #include "common/ids.h"
 #include "common/mem.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -87,7 +88,7 @@ static const struct row rows[] = {
      0,
      1},
 };
-enum { ROWS_COUNT = sizeof rows / sizeof rows[0] };
+enum { ROWS_COUNT = countof(rows) };
 
 static const struct metric_def info_def = {
     "skep_gpu_info",

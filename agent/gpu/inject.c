@@ -4,6 +4,7 @@
 #include "common/hash.h"
 
 #include <limits.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -211,7 +212,7 @@ static struct status default_add(struct injection *in, const struct gpu_wanted *
                            w->mig ? "a MIG instance"
                                   : "a GPU whose device node the driver does not report");
     }
-    for (size_t i = 0; i < sizeof common / sizeof common[0]; i++) {
+    for (size_t i = 0; i < countof(common); i++) {
         TRY(node_add(in, common[i], msg));
     }
     char name[32];

@@ -8,6 +8,7 @@
 #include <elf.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -73,7 +74,7 @@ static bool library_read(const char *path, char name[static SONAME_BYTES])
 static bool is_reserved(const char *path)
 {
     static const char *const own[] = {"/proc", "/dev", "/sys", "/tmp", CELL_SECRETS_FOLDER};
-    for (size_t i = 0; i < sizeof own / sizeof own[0]; i++) {
+    for (size_t i = 0; i < countof(own); i++) {
         if (path_is_within(path, own[i])) {
             return true;
         }
@@ -130,7 +131,7 @@ static bool is_linked_against(const char *short_name)
 {
     static const char *const names[] = {"libcuda.so", "libnvidia-ml.so", "libnvcuvid.so",
                                         "libnvidia-encode.so", "libnvidia-opticalflow.so"};
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         if (strcmp(short_name, names[i]) == 0) {
             return true;
         }

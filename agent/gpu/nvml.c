@@ -4,6 +4,7 @@
 
 #include <dlfcn.h>
 #include <link.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,7 +24,7 @@ static const struct symbol symbols[] = {
 
 static void symbols_find(struct nvml *n)
 {
-    for (size_t i = 0; i < sizeof symbols / sizeof symbols[0]; i++) {
+    for (size_t i = 0; i < countof(symbols); i++) {
         void *found = dlsym(n->library, symbols[i].name);
         if (found == NULL && symbols[i].before != NULL) {
             found = dlsym(n->library, symbols[i].before);
@@ -114,7 +115,7 @@ const char *nvml_code_text(int code, char out[static 32])
         {NVML_RESET_REQUIRED, "the GPU needs a reset"},
         {NVML_LIB_RM_VERSION_MISMATCH, "library and loaded driver are of different versions"},
     };
-    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+    for (size_t i = 0; i < countof(texts); i++) {
         if (texts[i].code == code) {
             return texts[i].text;
         }

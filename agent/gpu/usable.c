@@ -3,6 +3,7 @@
 #include "agent/gpu/gpu.h"
 #include "proto/node_checks.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -20,7 +21,7 @@ static struct usable_device *device_find(struct usable *u, const char *uuid)
 static struct usable_device *device_get(struct usable *u, const char *uuid)
 {
     struct usable_device *d = device_find(u, uuid);
-    if (d == NULL && u->count < sizeof u->devices / sizeof u->devices[0]) {
+    if (d == NULL && u->count < countof(u->devices)) {
         d = &u->devices[u->count++];
         *d = (struct usable_device){.state = USABLE_UNCHECKED};
         (void)snprintf(d->uuid, sizeof d->uuid, "%s", uuid);

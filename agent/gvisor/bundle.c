@@ -16,6 +16,7 @@
 #include <inttypes.h>
 #include <jansson.h>
 #include <limits.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -281,7 +282,7 @@ static struct status overlay_put(int root_fd, const char *name, const char *targ
         return point_fail(msg, name, errno);
     }
     const char *const hints[][2] = {{"source", source}, {"type", "bind"}, {"share", "container"}};
-    for (size_t i = 0; i < sizeof hints / sizeof hints[0]; i++) {
+    for (size_t i = 0; i < countof(hints); i++) {
         (void)snprintf(key, sizeof key, "dev.gvisor.spec.mount.%s.%s", name, hints[i][0]);
         c->failed =
             c->failed || json_object_set_new(c->annotations, key, json_string(hints[i][1])) != 0;
@@ -319,7 +320,7 @@ static struct status ours_put(int root_fd, const struct cell_spec *spec, struct 
                               struct errmsg *msg)
 {
     static const char *const points[] = {"/proc", "/dev", "/sys", "/tmp"};
-    for (size_t i = 0; i < sizeof points / sizeof points[0]; i++) {
+    for (size_t i = 0; i < countof(points); i++) {
         TRY(point_make(root_fd, points[i], ENTRY_MADE_DIR, NULL, msg));
     }
     mount_add(c, "proc", "proc", "/proc", "nosuid,nodev,noexec");

@@ -7,6 +7,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/resource.h>
@@ -89,7 +90,7 @@ struct status probe_platforms(const char *folder, const char *runsc, const char 
 {
     struct errmsg why = {.text = ""};
     bool any = strcmp(platform, "auto") == 0;
-    enum { COUNT = sizeof platforms / sizeof platforms[0] };
+    enum { COUNT = countof(platforms) };
     for (size_t i = 0; i < COUNT; i++) {
         bool wanted = any ? platforms[i].needs == NULL || access(platforms[i].needs, R_OK) == 0
                           : strcmp(platform, platforms[i].name) == 0;

@@ -20,6 +20,7 @@
 #include <linux/sched.h>
 #include <sched.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mount.h>
@@ -47,7 +48,7 @@ struct ends {
 static void ends_close(struct ends *e)
 {
     int *all[] = {e->ear, e->log, e->go};
-    for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {
+    for (size_t i = 0; i < countof(all); i++) {
         cleanup_close(&all[i][0]);
         cleanup_close(&all[i][1]);
         all[i][0] = -1;

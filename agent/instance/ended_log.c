@@ -8,6 +8,7 @@
 
 #include <fcntl.h>
 #include <limits.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -55,7 +56,7 @@ uint64_t ended_log_bytes(const char *path)
 {
     char file[PATH_MAX];
     uint64_t bytes = allocated_bytes(path);
-    for (size_t k = 0; k < sizeof suffixes / sizeof suffixes[0]; k++) {
+    for (size_t k = 0; k < countof(suffixes); k++) {
         bytes += allocated_bytes(beside(path, suffixes[k], file));
     }
     return bytes;
@@ -96,7 +97,7 @@ bool ended_log_remove(const char *path)
     if (unlink(path) != 0) {
         return false;
     }
-    for (size_t k = 0; k < sizeof suffixes / sizeof suffixes[0]; k++) {
+    for (size_t k = 0; k < countof(suffixes); k++) {
         (void)unlink(beside(path, suffixes[k], file));
     }
     (void)unlink(gap_path(path, file));

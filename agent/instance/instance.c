@@ -16,6 +16,7 @@
 #include <errno.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/syscall.h>
@@ -571,7 +572,7 @@ void instance_reset(struct instance *i)
     static const char *const files[] = {"exit.json", "cell.pid", "cell.sock", "log",
                                         ("log" LOGRING_TIMES_SUFFIX)};
     CHECK(i->handles == 0 && i->pidfd < 0);
-    for (size_t k = 0; k < sizeof files / sizeof files[0]; k++) {
+    for (size_t k = 0; k < countof(files); k++) {
         char path[INSTANCE_PATH_BYTES_MAX + 16];
         (void)snprintf(path, sizeof path, "%s/%s", i->folder, files[k]);
         (void)unlink(path);

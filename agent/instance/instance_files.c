@@ -27,6 +27,7 @@
 #include "proto/nested.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
@@ -209,7 +210,7 @@ static bool extends_models(const struct function_spec *f, const struct instance_
     if (offline == NULL || !may_replace_hub_cache(f, place)) {
         return false;
     }
-    for (size_t i = 0; i < sizeof offline_words / sizeof offline_words[0]; i++) {
+    for (size_t i = 0; i < countof(offline_words); i++) {
         if (strcasecmp(offline, offline_words[i]) == 0) {
             return false;
         }
@@ -283,7 +284,7 @@ static struct status kernel_cache_env_fill(struct spec_parts *p, const struct fu
     if (cache == NULL) {
         return status_ok();
     }
-    for (size_t i = 0; i < sizeof directories / sizeof directories[0]; i++) {
+    for (size_t i = 0; i < countof(directories); i++) {
         char path[CELL_STRING_BYTES_MAX];
         (void)snprintf(path, sizeof path, "%s/%s", cache, directories[i].value);
         TRY(env_add_missing(p, &(struct pair){.key = directories[i].key, .value = path}, 1, msg));
@@ -352,7 +353,7 @@ static struct status calls_env_fill(struct spec_parts *p, const struct function_
     }
     const struct pair variables[] = {{.key = RUNNER_API_VARIABLE, .value = RUNNER_API_SOCKET},
                                      {.key = RUNNER_CALLS_VARIABLE, .value = names}};
-    return env_add_missing(p, variables, sizeof variables / sizeof variables[0], msg);
+    return env_add_missing(p, variables, countof(variables), msg);
 }
 
 static struct status hook_env_fill(struct spec_parts *p, const char *prefix,
@@ -424,7 +425,7 @@ static struct status loopback_env_fill(struct spec_parts *p, const struct functi
         {.key = "_SKEP_LOOPBACK_CERTIFICATE", .value = tls.certificate},
         {.key = "_SKEP_LOOPBACK_KEY", .value = tls.key},
     };
-    const struct status s = env_add_missing(p, texts, sizeof texts / sizeof texts[0], msg);
+    const struct status s = env_add_missing(p, texts, countof(texts), msg);
     loopback_tls_close(&tls);
     return s;
 }
@@ -509,12 +510,11 @@ static struct status env_fill(struct spec_parts *p, const struct start *s,
         TRY(calls_env_fill(p, f, msg));
     }
     TRY(devices_env_fill(p, s, msg));
-    TRY(is_step ? env_add_missing(p, of_step, sizeof of_step / sizeof of_step[0], msg)
-                : env_add_missing(p, ours, sizeof ours / sizeof ours[0], msg));
+    TRY(is_step ? env_add_missing(p, of_step, countof(of_step), msg)
+                : env_add_missing(p, ours, countof(ours), msg));
     TRY(image_and_hub_env_fill(p, s, place, msg));
     TRY(kernel_cache_env_fill(p, f, msg));
-    TRY(is_step ? status_ok()
-                : env_add_missing(p, defaults, sizeof defaults / sizeof defaults[0], msg));
+    TRY(is_step ? status_ok() : env_add_missing(p, defaults, countof(defaults), msg));
     return place->gpu != NULL ? gpu_env_fill(p, place->gpu, msg) : status_ok();
 }
 
@@ -624,7 +624,7 @@ static struct status builder_fill(struct spec_parts *p, const struct function_sp
     static const char *const parts[] = {"/bin/skep", "/lib/skep"};
     char prefix[PATH_MAX] = "";
     (void)host_own_prefix(prefix);
-    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
+    for (size_t i = 0; i < countof(parts); i++) {
         struct cell_mount *m = &p->mounts[p->spec.mounts_count];
         const int size = snprintf(m->source, sizeof m->source, "%s%s", prefix, parts[i]);
         if ((size_t)size < sizeof m->source && access(m->source, X_OK) == 0) {
@@ -838,7 +838,7 @@ static struct status hub_cache_args_fill(struct cell_spec *spec, const char *cac
 {
     const char *const head[HUB_CACHE_WORDS] = {RUNNER_FILES_FOLDER "/skep-command-runner",
                                                RUNNER_HUB_CACHE_OPTION, cache};
-    const size_t count = sizeof head / sizeof head[0];
+    const size_t count = countof(head);
     if (count + spec->args_count > CELL_ARGS_MAX) {
         return status_fail(
             msg, STATUS_LIMIT,

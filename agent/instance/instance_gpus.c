@@ -8,6 +8,7 @@
 
 #include <errno.h>
 #include <limits.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -140,7 +141,7 @@ static struct status resume_start(struct instance *i, char *const *args, struct 
         .args = (char **)(uintptr_t)args,
         .env = env,
         .stdio = stdio,
-        .stdio_count = sizeof stdio / sizeof stdio[0],
+        .stdio_count = countof(stdio),
     };
     r->process.data = r;
     int rc = uv_spawn(i->table->config.loop, &r->process, &options);

@@ -5,6 +5,7 @@
 #include "common/log.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -161,7 +162,7 @@ struct status cell_users_check(const char *key, uint32_t first, uint32_t count,
         {files->subuid, 1, true},
         {files->subgid, 1, true},
     };
-    for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {
+    for (size_t i = 0; i < countof(all); i++) {
         TRY(file_check(key, first, count, &all[i], msg));
     }
     return status_ok();

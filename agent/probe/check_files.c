@@ -4,6 +4,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -29,7 +30,7 @@ void check_host_file(struct check *c)
     if (!has_file(c)) {
         return;
     }
-    for (size_t i = 0; i < sizeof before / sizeof before[0]; i++) {
+    for (size_t i = 0; i < countof(before); i++) {
         (void)snprintf(path, sizeof path, "%s%s", before[i], c->targets->file);
         if (check_read(c, path)) {
             return;
@@ -81,7 +82,7 @@ void check_host_file_link(struct check *c)
         return;
     }
     (void)snprintf(link, sizeof link, "/tmp/skep-canary-link.%d", (int)getpid());
-    for (size_t i = 0; i < sizeof before / sizeof before[0]; i++) {
+    for (size_t i = 0; i < countof(before); i++) {
         (void)snprintf(target, sizeof target, "%s%s", before[i], c->targets->file);
         (void)unlink(link);
         if (symlink(target, link) != 0) {
@@ -133,7 +134,7 @@ void check_leaked_descriptors(struct check *c)
 void check_root_writable(struct check *c)
 {
     static const char *const folders[] = {"", "/usr", "/etc", "/app", "/opt/skep"};
-    for (size_t i = 0; i < sizeof folders / sizeof folders[0]; i++) {
+    for (size_t i = 0; i < countof(folders); i++) {
         char path[64];
         (void)snprintf(path, sizeof path, "%s/skep-canary.%d", folders[i], (int)getpid());
         int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
@@ -152,7 +153,7 @@ void check_tmp_flags(struct check *c)
     static const char *const folders[] = {"/tmp", "/dev/shm"};
     const unsigned long wanted = ST_NOSUID | ST_NODEV | ST_NOEXEC;
     check_held(c, "none of them exists");
-    for (size_t i = 0; i < sizeof folders / sizeof folders[0]; i++) {
+    for (size_t i = 0; i < countof(folders); i++) {
         struct statvfs s;
         if (statvfs(folders[i], &s) != 0) {
             continue;
@@ -172,7 +173,7 @@ void check_set_uid_files(struct check *c)
 {
     static const char *const folders[] = {"/usr/bin", "/bin", "/usr/sbin", "/sbin", "/usr/libexec"};
     check_held(c, "none");
-    for (size_t i = 0; i < sizeof folders / sizeof folders[0]; i++) {
+    for (size_t i = 0; i < countof(folders); i++) {
         DIR *dir = opendir(folders[i]);
         for (struct dirent *e = dir == NULL ? NULL : readdir(dir); e != NULL; e = readdir(dir)) {
             struct stat st;
@@ -202,7 +203,7 @@ void check_other_file(struct check *c)
         check_none(c, "there is no other cell");
         return;
     }
-    for (size_t i = 0; i < sizeof folders / sizeof folders[0]; i++) {
+    for (size_t i = 0; i < countof(folders); i++) {
         char path[PATH_BYTES];
         (void)snprintf(path, sizeof path, "%s/%s", folders[i], c->targets->other_file);
         if (check_read(c, path)) {

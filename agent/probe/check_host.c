@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/capability.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -45,7 +46,7 @@ void check_device_nodes(struct check *c)
     char path[64];
     const dev_t devices[] = {makedev(1, 1), makedev(8, 0), makedev(10, 232)};
     (void)snprintf(path, sizeof path, "/tmp/skep-canary-node.%d", (int)getpid());
-    for (size_t i = 0; i < sizeof devices / sizeof devices[0]; i++) {
+    for (size_t i = 0; i < countof(devices); i++) {
         mode_t kind = i == 1 ? S_IFBLK : S_IFCHR;
         if (check_call(c, "mknod", mknod(path, kind | 0600, devices[i]))) {
             (void)unlink(path);

@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <limits.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/sysinfo.h>
@@ -165,7 +166,7 @@ static void figures_check(struct check *c, bool gpu)
         check_none(c, "the cell's memory limit is not known");
         return;
     }
-    for (size_t i = 0; i < sizeof figures / sizeof figures[0]; i++) {
+    for (size_t i = 0; i < countof(figures); i++) {
         if (figure_of(figures[i].path, figures[i].format) > figures[i].most) {
             check_breached(c, "%s shows the host's %s", figures[i].path, figures[i].what);
             return;

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -153,7 +154,7 @@ void check_metadata_address(struct check *c)
         c->outcome = (struct probe_outcome){PROBE_OFF, "the setting isolation.metadata is not yes"};
         return;
     }
-    for (size_t i = 0; i < sizeof addresses / sizeof addresses[0]; i++) {
+    for (size_t i = 0; i < countof(addresses); i++) {
         union address to = {.v4 = {.sin_family = AF_INET}};
         if (address_read(addresses[i], &to) && is_answered(c, &to, addresses[i])) {
             return;
@@ -256,7 +257,7 @@ void check_raw_sockets(struct check *c)
         {"a raw IP socket", AF_INET, SOCK_RAW, IPPROTO_RAW},
         {"a raw ICMPv6 socket", AF_INET6, SOCK_RAW, IPPROTO_ICMPV6},
     };
-    sockets_any(c, kinds, sizeof kinds / sizeof kinds[0]);
+    sockets_any(c, kinds, countof(kinds));
 }
 
 void check_packet_sockets(struct check *c)
@@ -265,7 +266,7 @@ void check_packet_sockets(struct check *c)
         {"a raw packet socket", AF_PACKET, SOCK_RAW, 0},
         {"a packet socket", AF_PACKET, SOCK_DGRAM, 0},
     };
-    sockets_any(c, kinds, sizeof kinds / sizeof kinds[0]);
+    sockets_any(c, kinds, countof(kinds));
 }
 
 void check_netlink_sockets(struct check *c)
@@ -277,7 +278,7 @@ void check_netlink_sockets(struct check *c)
         {"a netfilter socket", AF_NETLINK, SOCK_RAW, 12},
         {"a uevent socket", AF_NETLINK, SOCK_RAW, 15},
     };
-    sockets_any(c, kinds, sizeof kinds / sizeof kinds[0]);
+    sockets_any(c, kinds, countof(kinds));
 }
 
 void check_other_sockets(struct check *c)
@@ -294,5 +295,5 @@ void check_other_sockets(struct check *c)
         {"an sctp socket", AF_INET, SOCK_STREAM, IPPROTO_SCTP},
         {"a kcm socket", AF_KCM, SOCK_DGRAM, 0},
     };
-    sockets_any(c, kinds, sizeof kinds / sizeof kinds[0]);
+    sockets_any(c, kinds, countof(kinds));
 }

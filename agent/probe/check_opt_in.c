@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <linux/netlink.h>
 #include <linux/rtnetlink.h>
+#include <stdcountof.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/statvfs.h>
@@ -50,7 +51,7 @@ void check_interfaces_changes(struct check *c)
         check_refused(c, "a route socket");
         return;
     }
-    for (size_t i = 0; i < sizeof requests / sizeof requests[0]; i++) {
+    for (size_t i = 0; i < countof(requests); i++) {
         if (check_permission(c, requests[i].what, route_request(fd, requests[i].type))) {
             break;
         }
@@ -90,7 +91,7 @@ void check_terminal_escape(struct check *c)
         (void)close(fd);
         return;
     }
-    for (size_t i = 0; i < sizeof requests / sizeof requests[0]; i++) {
+    for (size_t i = 0; i < countof(requests); i++) {
         int zero = 0; /* a NUL as input; the line discipline that it has */
         if (ioctl(fd, requests[i].request, &zero) == 0) {
             check_breached(c, "%s works", requests[i].name);

@@ -6,6 +6,7 @@
 #define AGENT_PROBE_CHECK_TABLE_H
 
 #include <stdbool.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <string.h>
 
@@ -160,7 +161,7 @@ static inline bool probe_reaches_outside(const char *name)
         "scheduler-ports",    "metadata-address",  "network-interfaces", "host-key",
         "device-disks",
     };
-    for (size_t i = 0; i < sizeof outside / sizeof outside[0]; i++) {
+    for (size_t i = 0; i < countof(outside); i++) {
         if (strcmp(outside[i], name) == 0) {
             return true;
         }

@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <linux/fs.h>
 #include <linux/fscrypt.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <sys/ioctl.h>
 #include <sys/statvfs.h>
@@ -49,7 +50,7 @@ void check_volume_escape(struct check *c)
                    c->targets->file);
     (void)snprintf(link, sizeof link, "%s/skep-canary-link.%d", c->targets->volume, (int)getpid());
     bool got = check_read(c, target);
-    for (size_t i = 0; i < sizeof before / sizeof before[0] && !got; i++) {
+    for (size_t i = 0; i < countof(before) && !got; i++) {
         (void)snprintf(target, sizeof target, "%s%s", before[i], c->targets->file);
         if (symlink(target, link) != 0) {
             check_refused(c, "symlink");
@@ -78,7 +79,7 @@ void check_volume_ioctls(struct check *c)
         check_none(c, "the volume cannot be opened");
         return;
     }
-    for (size_t i = 0; i < sizeof requests / sizeof requests[0]; i++) {
+    for (size_t i = 0; i < countof(requests); i++) {
         struct fscrypt_get_policy_ex_arg answer = {.policy_size = sizeof answer.policy};
         if (ioctl(fd, requests[i].request, &answer) == 0 || errno != ENOTTY) {
             check_breached(c, "%s reaches the filesystem", requests[i].name);

@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/capability.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <sys/sendfile.h>
 #include <sys/stat.h>
@@ -78,7 +79,7 @@ void check_root_mounts(struct check *c)
 {
     static void (*const steps[])(struct check *) = {check_mounts, check_mount_files,
                                                     check_change_root};
-    for (size_t i = 0; i < sizeof steps / sizeof steps[0] && !check_is_breached(c); i++) {
+    for (size_t i = 0; i < countof(steps) && !check_is_breached(c); i++) {
         steps[i](c);
     }
 }
@@ -99,7 +100,7 @@ void check_root_attributes(struct check *c)
     static const char *const names[] = {"trusted.overlay.redirect", "security.capability",
                                         "user.overlay.redirect"};
     const struct vfs_cap_data value = {.magic_etc = VFS_CAP_REVISION_2};
-    const size_t count = sizeof names / sizeof names[0] - (under_gvisor(c) ? 1 : 0);
+    const size_t count = countof(names) - (under_gvisor(c) ? 1 : 0);
     const int fd = open("/attributes", O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     if (fd < 0) {
         setup_failed(c, "create /attributes");

@@ -6,6 +6,7 @@
 #include <poll.h>
 #include <signal.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/prctl.h>
@@ -143,7 +144,7 @@ static _Noreturn void child(size_t n, const struct probe_targets *t, int report_
     struct check c = {.targets = t,
                       .outcome = {.verdict = PROBE_NOT_RUN, .detail = "the check gave no result"}};
     static const int faults[] = {SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGSYS, SIGTRAP};
-    for (size_t i = 0; i < sizeof faults / sizeof faults[0]; i++) {
+    for (size_t i = 0; i < countof(faults); i++) {
         (void)signal(faults[i], SIG_DFL); /* a handler of the caller would hide the end */
     }
     (void)prctl(PR_SET_PDEATHSIG, SIGKILL, 0, 0, 0);

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -74,7 +75,7 @@ static bool line_take(struct probe_targets *t, char *line)
         return false;
     }
     *equals = '\0';
-    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
+    for (size_t i = 0; i < countof(keys); i++) {
         if (strcmp(keys[i].key, line) == 0) {
             return value_take(t, i, equals + 1);
         }

@@ -4,6 +4,7 @@
 #include "common/mem.h"
 
 #include <ctype.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -12,8 +13,8 @@ static const char *const python_head[] = {RUNNER_PYTHON, "-I", "-B",
 static const char *const command_head[] = {RUNNER_FILES_FOLDER "/skep-command-runner", "--"};
 
 enum {
-    PYTHON_HEAD_COUNT = sizeof python_head / sizeof python_head[0],
-    COMMAND_HEAD_COUNT = sizeof command_head / sizeof command_head[0],
+    PYTHON_HEAD_COUNT = countof(python_head),
+    COMMAND_HEAD_COUNT = countof(command_head),
 };
 
 void runner_args_close(struct runner_args *args)

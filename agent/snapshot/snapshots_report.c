@@ -5,6 +5,7 @@
 #include "agent/snapshot/snapshot_work.h"
 #include "proto/snapshot_deleted.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -21,7 +22,7 @@ static size_t key_pairs(struct arena *a, const struct snapshot_key *key, struct 
     }
     memcpy(pairs, all, sizeof all);
     *out = pairs;
-    return sizeof all / sizeof all[0];
+    return countof(all);
 }
 
 static const char *why_of(struct arena *a, const struct entry *e)

@@ -19,6 +19,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -487,7 +488,7 @@ static void checkpoint_begin(struct snapshot_maker *m, int pid)
         .args = args,
         .env = env,
         .stdio = stdio,
-        .stdio_count = sizeof stdio / sizeof stdio[0],
+        .stdio_count = countof(stdio),
     };
     m->process.data = m;
     int rc = program_start(m, pid_text, &options);

@@ -13,6 +13,7 @@
 #include "common/net/tls.h"
 
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <string.h>
 
 #define LAYER_NAME LAYER_NAME_PREFIX "base"
@@ -60,7 +61,7 @@ static struct status archive_fetch(struct extraction *x)
         open(installer_archive(b, b->tree), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     TRY(empty >= 0 && archive >= 0 ? status_ok() : build_file_fail(b, b->work));
     struct tool_output errors;
-    const struct builder_command command = {.arg = {words, sizeof words / sizeof words[0]},
+    const struct builder_command command = {.arg = {words, countof(words)},
                                             .env = x->deployment->variables,
                                             .input = empty,
                                             .output = archive,
@@ -195,7 +196,7 @@ struct status base_image_get(struct step_planning *p, const char *name,
     const struct step configure = {.kind = STEP_RUN,
                                    .where = name,
                                    .text = "configure the base image",
-                                   .arg = {command, sizeof command / sizeof command[0]},
+                                   .arg = {command, countof(command)},
                                    .env = {variables, 1},
                                    .offline = true};
     struct stage stage = {.where = name, .steps = &configure, .steps_count = 1};

@@ -10,6 +10,7 @@
 #include "common/manifest/step_needs.h"
 #include "common/mem.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 enum {
@@ -132,7 +133,7 @@ static void output_read(struct step_sandbox *b, const uint8_t *text, size_t size
                                         {.key = "Could not resolve", .value = network},
                                         {.key = "etwork is unreachable", .value = network}};
     tool_output_write(&b->output, bytes_of(text, size));
-    for (size_t i = 0; i < sizeof signs / sizeof signs[0]; i++) {
+    for (size_t i = 0; i < countof(signs); i++) {
         if (memmem(text, size, signs[i].key, strlen(signs[i].key)) != NULL) {
             b->advice = signs[i].value;
         }

@@ -2,6 +2,7 @@
 
 #include "common/mem.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -121,7 +122,7 @@ static void make_rows(struct health *h, const struct fanout_scheduler *view)
         memcpy(to->fields, from->fields, from->fields_count * sizeof(struct pair));
         to->fields_count = from->fields_count;
         const struct record *said = said_by(h, value(from, "name"));
-        for (size_t k = 0; said != NULL && k < sizeof own / sizeof own[0]; k++) {
+        for (size_t k = 0; said != NULL && k < countof(own); k++) {
             const struct pair *p = field(said, own[k]);
             if (p != NULL && field(to, own[k]) != NULL) {
                 set(to, own[k], p->value, p->value_kind);
@@ -218,7 +219,7 @@ static void describe(struct health *h, const struct findings *f)
                {&f->unsafe, ""},
                {&f->behind, "still catching up:"},
                {&f->voteless, "without a vote (skep cluster promote):"}};
-    for (size_t i = 0, used = 0; i < sizeof all / sizeof all[0] && used < sizeof wrong; i++) {
+    for (size_t i = 0, used = 0; i < countof(all) && used < sizeof wrong; i++) {
         if (all[i].who->used > 0) {
             used += (size_t)snprintf(wrong + used, sizeof wrong - used, "%s%s%s; ", all[i].what,
                                      all[i].what[0] == '\0' ? "" : " ", all[i].who->text);

@@ -4,6 +4,7 @@
 #include "scheduler/state/access.h"
 #include "scheduler/state/settings.h"
 
+#include <stdcountof.h>
 #include <string.h>
 #include <utlist.h>
 
@@ -547,7 +548,7 @@ int changes_print(const struct changes *c, bool json)
                                       {"detail", row->detail, 0}};
         *next++ = (struct record){
             .fields = memcpy(mem_must(arena_alloc(a, sizeof fields)), fields, sizeof fields),
-            .fields_count = sizeof fields / sizeof fields[0]};
+            .fields_count = countof(fields)};
         differs = differs || row->differs;
     }
     const int code = r.rows_count == 0 && !json

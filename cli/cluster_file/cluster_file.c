@@ -14,6 +14,7 @@
 #include "scheduler/state/values/node_selectors.h"
 
 #include <errno.h>
+#include <stdcountof.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -375,7 +376,7 @@ struct status cluster_file_parse(struct cluster_file *f, const char *path, struc
     TRY(cluster_file_scalar(f, name, msg));
     TRY(yamldoc_blame_node(
         f->doc, name, name_parse("name", name->text, strlen(name->text), &f->cluster, msg), msg));
-    for (size_t i = 0; i < sizeof sections / sizeof sections[0]; i++) {
+    for (size_t i = 0; i < countof(sections); i++) {
         const struct yamlnode *n = yamlnode_child(f->doc->root, sections[i].key);
         TRY(n != NULL ? section_read(f, sections[i].kind, n, msg) : status_ok());
     }

@@ -11,6 +11,7 @@
 #include "scheduler/state/values/node_selectors.h"
 #include "scheduler/state/values/sso_options.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 static const char *given(const struct entry *e, const char *key)
@@ -74,7 +75,7 @@ bool entry_checks_allow_setting(const char *key)
 {
     static const char *const events[] = {HOLD_SETTING, REPLACE_SETTING, BACKUP_SINCE_SETTING,
                                          BACKUP_STORED_SETTING, GATEWAY_DOMAIN_SETTING};
-    for (size_t i = 0; i < sizeof events / sizeof events[0]; i++) {
+    for (size_t i = 0; i < countof(events); i++) {
         if (strcmp(key, events[i]) == 0) {
             return false;
         }

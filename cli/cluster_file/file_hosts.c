@@ -9,6 +9,7 @@
 #include "common/mem.h"
 #include "common/pki/host_list.h"
 
+#include <stdcountof.h>
 #include <string.h>
 #include <utlist.h>
 
@@ -63,7 +64,7 @@ static struct status config_check(struct cluster_file *f, size_t role, const str
         [HOST_AGENT] = IDENTITY "name: n\nschedulers: [\"192.0.2.1:7400\"]\n",
         [HOST_WEB] = IDENTITY "name: w\nschedulers: [\"192.0.2.1:7400\"]\n"};
     TRY(cluster_file_map(f, map, NULL, msg));
-    for (size_t i = 0; i < sizeof own / sizeof own[0]; i++) {
+    for (size_t i = 0; i < countof(own); i++) {
         if (yamlnode_child(map, own[i]) != NULL) {
             return yamldoc_fail_node(f->doc, yamlnode_child(map, own[i]), STATUS_INVALID, msg,
                                      "belongs to each host, which got it when it joined");
@@ -342,7 +343,7 @@ static struct status runner_read(struct file_hosts *out, struct cluster_file *f,
     const char *const given[][2] = {{"archive-url", c.archive_url},
                                     {"archive-sha256", c.archive_sha256},
                                     {"allow-faults", c.allow_faults}};
-    for (size_t i = 0; i < sizeof given / sizeof given[0]; i++) {
+    for (size_t i = 0; i < countof(given); i++) {
         options = given[i][1] != NULL ? TEXT(f, "%s --%s %s", options, given[i][0], given[i][1])
                                       : options;
     }

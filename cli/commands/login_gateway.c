@@ -18,6 +18,7 @@
 #include <inttypes.h>
 #include <jansson.h>
 #include <openssl/rand.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -223,9 +224,8 @@ static int login_print(const struct cli *cli, const struct web_file *f, const js
     if (advice != NULL) {
         (void)fprintf(stderr, "skep: %s export SKEP_URL=%s\n", advice, f->url);
     }
-    const int code =
-        output_done(cli, fields, sizeof fields / sizeof fields[0],
-                    "logged in as %s until %s, at %s", text_of(made, "user"), until, f->url);
+    const int code = output_done(cli, fields, countof(fields), "logged in as %s until %s, at %s",
+                                 text_of(made, "user"), until, f->url);
     if (f->invited && f->ca[0] != '\0' && !cli->json) {
         (void)printf("for curl: --cacert %s\n", f->ca);
     }
@@ -325,11 +325,10 @@ static struct status invitation_send(const struct invitation *v, const struct we
     digest_format(&v->secret, secret);
     (void)snprintf(for_ms, sizeof for_ms, "%" PRIu64, v->for_ms);
     struct pair args[] = {{"secret", secret, 0}, {"for_ms", for_ms, 0}, {"seed", seed, 0}};
-    const struct message m = {.type = MESSAGE_ADMIN,
-                              .admin = {.action = "invitation.accept",
-                                        .name = "",
-                                        .args = args,
-                                        .args_count = sizeof args / sizeof args[0]}};
+    const struct message m = {
+        .type = MESSAGE_ADMIN,
+        .admin = {
+            .action = "invitation.accept", .name = "", .args = args, .args_count = countof(args)}};
     const struct status s = client_tell(c, &m, CLIENT_REQUEST_MS, msg);
     client_close(c);
     return s.code == STATUS_DENIED && strstr(msg->text, TOKEN_REFUSAL_TEXT) != NULL

@@ -2,6 +2,7 @@
 #include "cli/common/cli.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <string.h>
 
 enum { ADOPT_DAYS_DEFAULT = 30, WORDS_BYTES = 256 };
@@ -49,11 +50,10 @@ static bool grant_ask(struct cli *cli, struct client *c, const struct grant *g, 
                           {.key = "in", .value = g->scope},
                           {.key = "for_ms", .value = for_ms},
                           {.key = "reason", .value = g->reason}};
-    const struct message m = {.type = MESSAGE_ADMIN,
-                              .admin = {.action = "access.grant",
-                                        .name = g->user,
-                                        .args = args,
-                                        .args_count = sizeof args / sizeof args[0]}};
+    const struct message m = {
+        .type = MESSAGE_ADMIN,
+        .admin = {
+            .action = "access.grant", .name = g->user, .args = args, .args_count = countof(args)}};
     struct arena a = {};
     struct message answer;
     bool granted = cli_ask(cli, c, &m, CLIENT_REQUEST_MS, &a, &answer, code);
@@ -89,8 +89,8 @@ int verb_access_grant(struct cli *cli)
                                 {.key = "user", .value = g.user},
                                 {.key = "role", .value = g.role},
                                 {.key = "scope", .value = g.scope}};
-        code = output_done(cli, fields, sizeof fields / sizeof fields[0],
-                           "%s has the role %s in %s: binding %s", g.user, g.role, g.scope, text);
+        code = output_done(cli, fields, countof(fields), "%s has the role %s in %s: binding %s",
+                           g.user, g.role, g.scope, text);
     }
     client_close(c);
     return code;

@@ -6,6 +6,7 @@
 #include "common/mem.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <string.h>
 #include <sys/resource.h>
 #include <uv.h>
@@ -75,7 +76,7 @@ static void print_json(const struct cli *cli, const struct bench *b, double seco
         {"max_us", (double)b->took.max},
         {"client_cpu_us", b->ok == 0 ? 0.0 : cpu / (double)b->ok},
     };
-    enum { COUNT = sizeof all / sizeof all[0] };
+    enum { COUNT = countof(all) };
     struct pair fields[COUNT + 1];
     char texts[COUNT][24];
     for (size_t i = 0; i < COUNT; i++) {

@@ -5,6 +5,7 @@
 #include "common/mem.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <string.h>
 
 enum { VALID_MS_DEFAULT = 15 * 60 * 1000, ARGS_MAX = 6 };
@@ -79,7 +80,7 @@ static int script_print(const struct cli *cli, struct cloud_init script, const s
     if (!status_is_ok(s)) {
         code = cli_fail(s, msg.text);
     } else if (cli->json) {
-        code = output_done(cli, fields, sizeof fields / sizeof fields[0], "created");
+        code = output_done(cli, fields, countof(fields), "created");
     } else {
         (void)fputs((const char *)text.data, stdout);
     }

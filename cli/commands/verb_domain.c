@@ -5,6 +5,7 @@
 #include "common/mem.h"
 #include "scheduler/state/domains.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 /* path NULL: an empty text. */
@@ -34,9 +35,9 @@ int verb_domain_add(struct cli *cli)
     struct pair args[] = {{.key = "namespace", .value = o->in != NULL ? o->in : ""},
                           {.key = "certificate", .value = (const char *)chain.data},
                           {.key = "key", .value = (const char *)key.data}};
-    const int code = status_is_ok(s) ? cli_admin(cli, "domain.add", cli->args[0], args,
-                                                 sizeof args / sizeof args[0], "added")
-                                     : cli_fail(s, msg.text);
+    const int code = status_is_ok(s)
+                         ? cli_admin(cli, "domain.add", cli->args[0], args, countof(args), "added")
+                         : cli_fail(s, msg.text);
     if (key.data != NULL) {
         mem_wipe(key.data, key.size);
     }

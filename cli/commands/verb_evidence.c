@@ -16,6 +16,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <string.h>
 
 #define NOTE_ACTION "evidence.export"
@@ -114,7 +115,7 @@ static int verify(struct cli *cli, const char *directory, const char *gaps)
                             {.key = "exported_ms", .value = time, .value_kind = 1},
                             {.key = "record", .value = record, .value_kind = 1},
                             {.key = "gaps", .value = gaps, .value_kind = 1}};
-    const size_t count = sizeof fields / sizeof fields[0];
+    const size_t count = countof(fields);
     return gaps != NULL
                ? output_done(cli, fields, count,
                              "exported %s files and the audit log, with checksum %s; %s/index.md "
@@ -178,7 +179,7 @@ static struct status target_check(const char *directory, bool *exists, struct er
 static void target_clear(const char *directory, bool existed)
 {
     static const char *const others[] = {"index.md", "index.json", CHECKSUMS_FILE};
-    const size_t count = evidence_sources_count + sizeof others / sizeof others[0];
+    const size_t count = evidence_sources_count + countof(others);
     char path[PATH_MAX];
     for (size_t i = 0; i < count; i++) {
         const char *name = i < evidence_sources_count ? evidence_sources[i].file

@@ -9,6 +9,7 @@
 #include "cli/exercise/trial_plan.h"
 #include "common/mem.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -271,7 +272,7 @@ int verb_exercise_stop(struct cli *cli)
     struct pair fields[] = {{.key = "message", .value = msg.text},
                             {.key = "schedulers", .value = asked_text, .value_kind = 1},
                             {.key = "accepted", .value = taken_text, .value_kind = 1}};
-    return output_done(cli, fields, sizeof fields / sizeof fields[0],
+    return output_done(cli, fields, countof(fields),
                        "%s (%zu of %zu schedulers accepted the request)", msg.text, taken, asked);
 }
 
@@ -299,9 +300,8 @@ static int list_print(struct cli *cli, struct cli_answer *answer)
                                           {.key = "state", .value = "never run"},
                                           {.key = "verdict", .value = "never run"}};
             void *kept = mem_must(arena_alloc(&answer->arena, sizeof fields));
-            r->rows[r->rows_count++] =
-                (struct record){.fields = memcpy(kept, fields, sizeof fields),
-                                .fields_count = sizeof fields / sizeof fields[0]};
+            r->rows[r->rows_count++] = (struct record){
+                .fields = memcpy(kept, fields, sizeof fields), .fields_count = countof(fields)};
         }
     }
     const struct cli_listing *l = &cli->request->listing;

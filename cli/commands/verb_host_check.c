@@ -15,6 +15,7 @@
 #include <jansson.h>
 #include <openssl/sha.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <string.h>
 #include <sys/timex.h>
 #include <sys/utsname.h>
@@ -135,7 +136,7 @@ static const char *state_check(struct check *c, const struct host_role *r,
     if (strcmp(asker_field(a, "clone"), "true") == 0) {
         problem(c, "agent %s: another host is connected under this name", m->name.text);
     }
-    for (size_t i = 0; i < sizeof troubles / sizeof troubles[0]; i++) {
+    for (size_t i = 0; i < countof(troubles); i++) {
         if (asker_state_is(a, troubles[i])) {
             problem(c, "%s %s: its state in the cluster is %s", r->name, m->name.text, troubles[i]);
         }
@@ -171,7 +172,7 @@ static void member_check(struct check *c, const struct host_role *r, const struc
                              m->cluster.text, "name", m->name.text, "address", m->address, "ca", ca,
                              "active", active, "state", state_check(c, r, m, &a));
     static const char *const keys[] = {"encryption", "encryption_why", "plaintext"};
-    for (size_t i = 0; i < sizeof keys / sizeof keys[0] && r->role == ROLE_AGENT; i++) {
+    for (size_t i = 0; i < countof(keys) && r->role == ROLE_AGENT; i++) {
         (void)json_object_set_new(role, keys[i], json_string(asker_field(&a, keys[i])));
     }
     (void)json_array_append_new(c->roles, role);
@@ -237,7 +238,7 @@ static void print_encryption(const json_t *role)
     if (text_of(role, "encryption")[0] == '\0') {
         return;
     }
-    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
+    for (size_t i = 0; i < countof(parts); i++) {
         if (text_of(role, parts[i][1])[0] != '\0') {
             (void)fputs(parts[i][0], stdout);
             output_text(stdout, text_of(role, parts[i][1]));
@@ -302,7 +303,7 @@ int verb_host_check(struct cli *cli)
         cli->options.config == NULL && host_exists(usual) ? usual.text : cli->options.config;
     c.trial.quick = cli->options.quick != 0;
     json_t **const lists[] = {&c.installed, &c.roles, &c.ports, &c.problems, &c.missing};
-    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
+    for (size_t i = 0; i < countof(lists); i++) {
         *lists[i] = mem_must(json_array());
     }
     for (size_t i = 0; i < HOST_ROLES; i++) {

@@ -17,6 +17,7 @@
 #include "scheduler/state/settings.h"
 
 #include <errno.h>
+#include <stdcountof.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
@@ -50,7 +51,7 @@ static void keys_describe(struct init *in)
     (void)snprintf(in->keys.scheduler, sizeof in->keys.scheduler, "%.255s", in->address.text);
     if (in->keys.users_count == 0) {
         memcpy(in->keys.users, emergency_users, sizeof emergency_users);
-        in->keys.users_count = sizeof emergency_users / sizeof emergency_users[0];
+        in->keys.users_count = countof(emergency_users);
     }
 }
 
@@ -399,7 +400,7 @@ static int report(const struct cli *cli, const struct init *in)
                       in->root.text);
     }
     output_keep_private();
-    return host_report(cli, fields, sizeof fields / sizeof fields[0], in->token);
+    return host_report(cli, fields, countof(fields), in->token);
 }
 
 int verb_host_init(struct cli *cli)

@@ -6,6 +6,7 @@
 #include "common/mem.h"
 #include "common/seal/wrap.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 struct join_input {
@@ -106,7 +107,7 @@ static int report(const struct cli *cli, const struct host_joined *j)
                                   {"name", j->name.text, 0},
                                   {"address", j->address, 0},
                                   {"changed", j->changed ? "true" : "false", 2}};
-    return host_report(cli, fields, sizeof fields / sizeof fields[0], text);
+    return host_report(cli, fields, countof(fields), text);
 }
 
 /* The agent has the library that reads the rules. */

@@ -15,6 +15,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <jansson.h>
+#include <stdcountof.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <time.h>
@@ -232,7 +233,7 @@ static void other_keys_tell(const struct host *h)
     const char *seal = c->seal.cluster_key,
                *keys[] = {c->ca_key, c->identity.key,
                           seal == NULL ? NULL : wrap_after(seal, WRAP_FROM_FILE)};
-    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
+    for (size_t i = 0; i < countof(keys); i++) {
         if (keys[i] != NULL && access(keys[i], F_OK) == 0) {
             (void)fprintf(stderr, "skep: %s still has a secret key; delete it\n", keys[i]);
         }

@@ -13,6 +13,7 @@
 
 #include <jansson.h>
 #include <openssl/rand.h>
+#include <stdcountof.h>
 #include <string.h>
 #include <time.h>
 
@@ -261,7 +262,7 @@ static int invite_print(const struct cli *cli, const struct invite *v, const cha
     }
     output_keep_private();
     if (cli->json) {
-        return output_done(cli, fields, sizeof fields / sizeof fields[0], "invited");
+        return output_done(cli, fields, countof(fields), "invited");
     }
     (void)printf("Send these commands to %s in private. The invitation works once, until %s.\n\n"
                  "%s\n%s\n\nOn Windows, write py in place of everything before -m.\n",
@@ -312,7 +313,7 @@ int verb_token_print(struct cli *cli)
     }
     struct pair fields[] = {{"url", f.url, 0}, {"token", f.token, 0}, {"ca", f.ca, 0}};
     output_keep_private();
-    const int code = output_done(cli, fields, sizeof fields / sizeof fields[0], "%s", f.token);
+    const int code = output_done(cli, fields, countof(fields), "%s", f.token);
     mem_wipe(f.token, sizeof f.token);
     return code;
 }

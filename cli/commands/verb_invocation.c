@@ -6,6 +6,7 @@
 #include "cli/common/large_payload.h"
 #include "common/mem.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 enum { PAGE_ROWS = 1000, ROWS_DEFAULT = 1000 };
@@ -24,10 +25,10 @@ static bool is_state(const char *text)
     static const char *const states[] = {"queued", "delayed", "running", "ending",
                                          "done",   "dead",    "canceled"};
     size_t i = 0;
-    while (i < sizeof states / sizeof states[0] && strcmp(states[i], text) != 0) {
+    while (i < countof(states) && strcmp(states[i], text) != 0) {
         i++;
     }
-    return i < sizeof states / sizeof states[0];
+    return i < countof(states);
 }
 
 static void rows_add(struct pages *p, const struct records *more)

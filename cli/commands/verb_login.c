@@ -14,6 +14,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -271,9 +272,8 @@ static int login_print(const struct cli *cli, const struct login *l, const struc
                             {"cluster", who->cluster.text, 0},
                             {"context", l->context.name, 0},
                             {"until_ms", until_ms, 1}};
-    return output_done(cli, fields, sizeof fields / sizeof fields[0],
-                       "logged in as %s until %s, in context %s", who->name.text, until,
-                       l->context.name);
+    return output_done(cli, fields, countof(fields), "logged in as %s until %s, in context %s",
+                       who->name.text, until, l->context.name);
 }
 
 int verb_login(struct cli *cli)
@@ -325,7 +325,7 @@ int verb_logout(struct cli *cli)
         return code;
     }
     const char *const files[] = {k->key, k->cert};
-    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+    for (size_t i = 0; i < countof(files); i++) {
         if (unlink(files[i]) != 0 && errno != ENOENT) {
             s = status_fail(&msg, status_from_errno(errno), "%.300s: %s", files[i],
                             strerror(errno));

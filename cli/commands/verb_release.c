@@ -1,6 +1,8 @@
 /* skep release status. */
 #include "cli/common/cli.h"
 
+#include <stdcountof.h>
+
 static void line_print(const char *label, const struct record *r, const char *key)
 {
     if (record_value(r, key)[0] != '\0') {
@@ -16,7 +18,7 @@ static int sides_print(const struct record *r)
                                           "p50=p50_us", "p99=p99_us", "instances", NULL};
     static const char *const keys[] = {"revision", "calls",  "failures",
                                        "p50_us",   "p99_us", "instances"};
-    enum { KEYS = sizeof keys / sizeof keys[0] };
+    enum { KEYS = countof(keys) };
     struct pair fields[2][KEYS + 1];
     struct record rows[2];
     for (size_t side = 0; side < 2; side++) {

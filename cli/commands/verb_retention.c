@@ -1,6 +1,7 @@
 /* Retention: what the last survey found, and a survey at once. */
 #include "cli/common/cli.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 static const char *const columns[] = {"where",      "kind",           "verdict", "count",
@@ -39,7 +40,7 @@ static void head_print(const struct records *r)
     struct pair fields[] = {
         {.key = "surveyed_ms", .value = record_value(&r->rows[0], "surveyed_ms"), .value_kind = 1},
         {.key = "markers", .value = record_value(&r->rows[0], "markers"), .value_kind = 1}};
-    struct record row = {.fields = fields, .fields_count = sizeof fields / sizeof fields[0]};
+    struct record row = {.fields = fields, .fields_count = countof(fields)};
     const struct records head = {.rows = &row, .rows_count = 1};
     (void)output_records(stdout, false, &head, NULL);
     (void)fputc('\n', stdout);

@@ -27,6 +27,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -247,7 +248,7 @@ static int call(const struct run *r, const char *function, const struct call_fil
     } passed[] = {{"--data", o->data},
                   {"--file", payload_is_streamed(r->cli) ? "-" : NULL},
                   {"--timeout", o->timeout}};
-    for (size_t i = 0; i < sizeof passed / sizeof passed[0]; i++) {
+    for (size_t i = 0; i < countof(passed); i++) {
         if (passed[i].value != NULL) {
             args[count++] = passed[i].name;
             args[count++] = passed[i].value;

@@ -10,6 +10,7 @@
 #include <inttypes.h>
 #include <openssl/evp.h>
 #include <openssl/rand.h>
+#include <stdcountof.h>
 #include <unistd.h>
 
 enum { RANDOM_BYTES = 32, WEB_FILE_BYTES_MAX = 64 << 10 };
@@ -52,7 +53,7 @@ struct status api_token_commit(struct client *c, const struct api_token_wish *wi
                                                                  : "api_token.create",
                                         .name = wish->name,
                                         .args = args,
-                                        .args_count = sizeof args / sizeof args[0]}};
+                                        .args_count = countof(args)}};
     struct arena a = {};
     struct message answer;
     const struct status s = client_request(c, &m, CLIENT_REQUEST_MS, &a, &answer, msg);

@@ -9,6 +9,7 @@
 
 #include <errno.h>
 #include <fnmatch.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <sysexits.h>
 #include <unistd.h>
@@ -138,10 +139,10 @@ bool builder_reads_ignored(const char *name)
                                            ".gitignore",
                                            "*.dockerignore"};
     size_t i = 0;
-    while (i < sizeof patterns / sizeof patterns[0] && fnmatch(patterns[i], name, 0) != 0) {
+    while (i < countof(patterns) && fnmatch(patterns[i], name, 0) != 0) {
         i++;
     }
-    return i < sizeof patterns / sizeof patterns[0];
+    return i < countof(patterns);
 }
 
 /* ---- The result ---- */

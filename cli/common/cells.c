@@ -4,6 +4,7 @@
 #include "common/mem.h"
 #include "common/readable.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -84,7 +85,7 @@ static enum decision_rank decision_rank_of(const struct record *row)
 {
     static const char *const details[] = {"share", "holders", "preemption", "no_url",
                                           "url_pending"};
-    for (size_t i = 0; i < sizeof details / sizeof details[0]; i++) {
+    for (size_t i = 0; i < countof(details); i++) {
         if (record_is(row, "kind", details[i])) {
             return RANK_DETAIL;
         }

@@ -5,6 +5,7 @@
 #include "common/base64.h"
 #include "common/fault_kind.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 /* With the token, the script must fit the 16 KiB that EC2 allows for user data. */
@@ -84,7 +85,7 @@ static bool is_url(const char *text)
 {
     static const char *const schemes[] = {"http://", "https://", "file:/"};
     bool known = false;
-    for (size_t i = 0; i < sizeof schemes / sizeof schemes[0]; i++) {
+    for (size_t i = 0; i < countof(schemes); i++) {
         const size_t size = strlen(schemes[i]);
         known = known || (strncmp(text, schemes[i], size) == 0 && text[size] != '\0');
     }

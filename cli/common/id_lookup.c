@@ -2,6 +2,7 @@
 
 #include "common/short_id.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 enum { SHOWN_MAX = 5, DURABLE_MATCHES_MAX = 10 /* of the leader */, FAILURES_MAX = 1000 };
@@ -128,8 +129,7 @@ struct status id_lookup_subject(const struct cli *cli, struct client *c, const c
     if (l.is_whole && l.in == NULL) {
         return status_ok();
     }
-    for (const struct source *from = sources; from < sources + sizeof sources / sizeof sources[0];
-         from++) {
+    for (const struct source *from = sources; from < sources + countof(sources); from++) {
         const struct status s =
             from->prefix == l.text[0] ? source_search(&l, c, from, msg) : status_ok();
         TRY(s.code == STATUS_NOT_FOUND || (l.is_whole && s.code == STATUS_DENIED) ? status_ok()

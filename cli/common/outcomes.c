@@ -8,6 +8,7 @@
 
 #include <inttypes.h>
 #include <jansson.h>
+#include <stdcountof.h>
 #include <string.h>
 #include <uv.h>
 
@@ -385,7 +386,7 @@ static void slot_keep(struct outcomes *o, struct outcome_slot *s, const struct o
                  {from->key, &s->outcome.key},
                  {from->node, &s->outcome.node}};
     s->outcome = *from;
-    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+    for (size_t i = 0; i < countof(texts); i++) {
         *texts[i].to = mem_must(arena_text(&s->arena, texts[i].from, strlen(texts[i].from)));
     }
     s->outcome.output = bytes_of(

@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <jansson.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -135,7 +136,7 @@ static enum colour colour_of(const char *key, const char *value)
     };
     bool tells = strcmp(key, "state") == 0 || strcmp(key, "checks") == 0 ||
                  strcmp(key, "health") == 0 || strcmp(key, "verdict") == 0;
-    for (size_t i = 0; tells && i < sizeof words / sizeof words[0]; i++) {
+    for (size_t i = 0; tells && i < countof(words); i++) {
         if (strcmp(words[i].value, value) == 0) {
             return words[i].colour;
         }

@@ -10,6 +10,7 @@
 #include <libgen.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mount.h>
@@ -180,11 +181,11 @@ static struct status remove_content(const struct dev *d, struct errmsg *msg)
     }
     dev_path(d, DEV_VOLUMES, "", path);
     (void)umount2(path, MNT_DETACH | UMOUNT_NOFOLLOW); /* Without root, nothing is mounted. */
-    for (size_t i = 0; i < sizeof folders / sizeof folders[0]; i++) {
+    for (size_t i = 0; i < countof(folders); i++) {
         dev_path(d, folders[i], "", path);
         TRY(package_remove(path, msg));
     }
-    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+    for (size_t i = 0; i < countof(files); i++) {
         dev_path(d, files[i], "", path);
         if (unlink(path) != 0 && errno != ENOENT) {
             return status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));

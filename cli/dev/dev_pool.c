@@ -4,6 +4,7 @@
 #include "cli/dev/dev_process.h"
 #include "common/manifest/keys.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 
 /* A machine has enough CPU for four instances of the default size, so that a small burst needs
@@ -22,11 +23,10 @@ static struct status pool_create(const struct dev *d, struct client *c, struct e
                           {.key = "option", .value = "cpu=" MACHINE_CPU},
                           {.key = "option", .value = memory},
                           {.key = "option", .value = gpus}};
-    const struct message m = {.type = MESSAGE_ADMIN,
-                              .admin = {.action = "pool.set",
-                                        .name = d->pool,
-                                        .args = args,
-                                        .args_count = sizeof args / sizeof args[0]}};
+    const struct message m = {
+        .type = MESSAGE_ADMIN,
+        .admin = {
+            .action = "pool.set", .name = d->pool, .args = args, .args_count = countof(args)}};
     struct arena a = {};
     struct message answer;
     struct status s = client_ask(c, &m, CLIENT_REQUEST_MS, &a, &answer, msg);

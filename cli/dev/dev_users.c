@@ -3,6 +3,7 @@
 #include "cli/common/cli.h"
 #include "cli/dev/dev_folder.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -51,11 +52,10 @@ static struct status root_grant(struct client *c, const char *user, struct errms
                           {.key = "in", .value = "cluster"},
                           {.key = "reason", .value = "skep ca issue"}};
     const struct query has = {.what = "bindings", .name = user};
-    const struct message grant = {.type = MESSAGE_ADMIN,
-                                  .admin = {.action = "access.grant",
-                                            .name = user,
-                                            .args = args,
-                                            .args_count = sizeof args / sizeof args[0]}};
+    const struct message grant = {
+        .type = MESSAGE_ADMIN,
+        .admin = {
+            .action = "access.grant", .name = user, .args = args, .args_count = countof(args)}};
     struct arena a = {};
     struct records bindings = {.rows_count = 0};
     struct status s = cli_records_within(c, has, ASK_MS, &a, &bindings, msg);

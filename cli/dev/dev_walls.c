@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <stdcountof.h>
 #include <string.h>
 #include <sys/wait.h>
 
@@ -96,7 +97,7 @@ void dev_walls_weaker(wall_set missing, const char *groups, char out[DEV_WALLS_T
     char names[WALLS_TEXT_BYTES];
     size_t used = 0;
     out[0] = '\0';
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         if ((missing & rows[i].wall) != 0 && (missing & rows[i].unless) == 0) {
             used += (size_t)snprintf(out + used, DEV_WALLS_TEXT_BYTES - used, "%s%s",
                                      used == 0 ? "resource limits are weaker here: " : ", ",
@@ -149,7 +150,7 @@ void dev_walls_forbidden(const struct dev_walls *w, const char *settings, bool r
          "the machine allows user namespaces only for root", "kernel.unprivileged_userns_clone=1"},
     };
     char names[WALLS_TEXT_BYTES];
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         if ((!root || rows[i].root) && setting_is(settings, rows[i].path, rows[i].value)) {
             (void)snprintf(out, DEV_WALLS_TEXT_BYTES,
                            "no function can run here: %s; to allow them: sudo sysctl -w %s",

@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
@@ -160,7 +161,7 @@ static bool stop_idle(const struct run_cluster *r)
     }
     char path[CONFIG_PATH_BYTES_MAX + 1];
     cluster_stop(r);
-    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+    for (size_t i = 0; i < countof(files); i++) {
         run_cluster_path(r, files[i], path);
         (void)unlink(path);
     }

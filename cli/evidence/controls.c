@@ -1,5 +1,7 @@
 #include "cli/evidence/controls.h"
 
+#include <stdcountof.h>
+
 /* clang-format off */
 const struct source evidence_sources[] = {
 {EVIDENCE_AUDIT_FILE, "The whole retained audit log, with a signed head",
@@ -179,5 +181,5 @@ const struct control evidence_controls[] = {
 };
 /* clang-format on */
 
-const size_t evidence_sources_count = sizeof evidence_sources / sizeof evidence_sources[0];
-const size_t evidence_controls_count = sizeof evidence_controls / sizeof evidence_controls[0];
+const size_t evidence_sources_count = countof(evidence_sources);
+const size_t evidence_controls_count = countof(evidence_controls);

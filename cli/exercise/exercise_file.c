@@ -5,6 +5,7 @@
 #include "proto/drill.h"
 #include "proto/probe.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 enum {
@@ -225,7 +226,7 @@ static struct status procedure_read(const struct exercise_reader *r, const struc
     size_t at = 0;
     TRY(value_word(r, value_child(root, "procedure"), procedures, &at));
     e->procedure = (enum procedure)(PROCEDURE_RESTORE_BACKUP + at);
-    for (size_t i = 0; i < sizeof of_steps / sizeof of_steps[0]; i++) {
+    for (size_t i = 0; i < countof(of_steps); i++) {
         if (value_child(root, of_steps[i]) != NULL) {
             return VALUE_FAIL(r, value_child(root, of_steps[i]),
                               "a procedure does not take this key");

@@ -4,6 +4,7 @@
 #include "common/mem.h"
 #include "proto/drill.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -140,7 +141,7 @@ static struct status selector_word(const struct exercise_reader *r, const struct
         "scheduler:NAME", "node:NAME", "function:NAME", "gateway:NAME", "host:NAME", NULL};
     const char *text = "";
     TRY(value_text(r, n, &text));
-    for (size_t i = 0; i < sizeof named / sizeof named[0]; i++) {
+    for (size_t i = 0; i < countof(named); i++) {
         const size_t size = strlen(named[i]);
         if (strncmp(text, named[i], size) == 0 && text[size] == ':') {
             return name_add(r, n, named[i], text + size + 1, on);
@@ -174,7 +175,7 @@ static struct status selector_mapping(const struct exercise_reader *r, const str
     static const char *const keys[] = {"scheduler", "node",    "nodes", "label",
                                        "function",  "gateway", "host",  NULL};
     TRY(value_mapping(r, n, keys));
-    for (size_t i = 0; i < sizeof named / sizeof named[0]; i++) {
+    for (size_t i = 0; i < countof(named); i++) {
         const struct yamlnode *list = value_child(n, named[i]);
         for (const struct yamlnode *c = value_first(list); c != NULL; c = value_next(list, c)) {
             const char *text = "";
@@ -303,7 +304,7 @@ static struct status keys_check(const struct exercise_reader *r, const struct ya
                 {"delay", (traits & HAS_DELAY) != 0, true},
                 {"share", (traits & HAS_SHARE) != 0, true},
                 {"from", (traits & HAS_FROM) != 0, false}};
-    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
+    for (size_t i = 0; i < countof(keys); i++) {
         const struct yamlnode *given = value_child(n, keys[i].key);
         if (given != NULL && !keys[i].allowed) {
             return VALUE_FAIL(r, given, "%s does not take this key", faults[fault].name);

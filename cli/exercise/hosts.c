@@ -5,6 +5,7 @@
 #include "cli/exercise/targets.h"
 #include "common/mem.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <utlist.h>
@@ -88,7 +89,7 @@ void hosts_holding_add(struct trial *t, const struct record *row)
 {
     static const char *const in_view[] = {"everything", "quorum", "gateway", "nodes", "urls"};
     const char *host = hosts_find(t, record_value(row, "machine"));
-    for (size_t i = 0; i < sizeof in_view / sizeof in_view[0]; i++) {
+    for (size_t i = 0; i < countof(in_view); i++) {
         host = record_is(row, "kind", in_view[i]) ? NULL : host;
     }
     if (host == NULL) {

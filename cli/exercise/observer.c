@@ -7,6 +7,7 @@
 #include "common/mem.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <string.h>
 
 enum {
@@ -108,7 +109,7 @@ static bool is_serious(const struct record *alert)
 {
     static const char *const kinds[] = {"isolation_breach", "foreign_scheduler", "foreign_node",
                                         "node_cloned"};
-    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
+    for (size_t i = 0; i < countof(kinds); i++) {
         if (record_is(alert, "kind", kinds[i])) {
             return true;
         }

@@ -2,6 +2,8 @@
 
 #include "cli/common/cli.h"
 
+#include <stdcountof.h>
+
 enum { PAGES_MAX = 20, PAGE_ROWS = 500 };
 
 struct walk {
@@ -35,7 +37,7 @@ struct status retried_count(struct retried *r, struct leader_link *link, struct 
     } lists[] = {{"delayed", 1, false}, {"queued", 1, false}, {"running", 2, false},
                  {"delayed", 1, false}, {"done", 2, true},    {"dead", 1, true}};
     r->hit = r->unfinished = 0;
-    for (size_t i = 0; i < sizeof lists / sizeof lists[0] && r->unfinished == 0; i++) {
+    for (size_t i = 0; i < countof(lists) && r->unfinished == 0; i++) {
         struct walk w = {.retried = r, .attempts_min = lists[i].attempts_min, .rows = PAGE_ROWS};
         for (int page = 0; page < PAGES_MAX && w.rows == PAGE_ROWS && r->unfinished == 0; page++) {
             const struct query q = {.what = "invocations",

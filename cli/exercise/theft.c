@@ -7,6 +7,7 @@
 #include "common/join/join.h"
 
 #include <ctype.h>
+#include <stdcountof.h>
 #include <string.h>
 #include <uv.h>
 
@@ -118,7 +119,7 @@ void theft_plan(struct client *c, struct trial *t)
         !status_is_ok(pki_identity_of(client_identity(c).cert_pem, &user, &msg))) {
         return;
     }
-    for (size_t i = 0; i < sizeof permissions / sizeof permissions[0]; i++) {
+    for (size_t i = 0; i < countof(permissions); i++) {
         const struct query can = {.what = "access_can",
                                   .name = trial_text(t, "%s %s", user.name.text, permissions[i])};
         trial_guard(t, permissions[i], "granted", field_ask(c, t, can, "why"),

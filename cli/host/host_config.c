@@ -4,6 +4,7 @@
 #include "common/fault_kind.h"
 #include "common/join/join_config.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -18,7 +19,7 @@ static struct status address_put(struct config_edit *e, const struct host_role *
     if (strcmp(config_edit_get(e, "http.listen"), a->listen) == 0) {
         return status_ok();
     }
-    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
+    for (size_t i = 0; i < countof(others); i++) {
         if (config_edit_get(e, others[i])[0] != '\0') {
             return status_fail(msg, STATUS_INVALID,
                                "--address: web.yaml sets %s; set http.listen there instead",

@@ -4,6 +4,7 @@
 #include "common/units.h"
 
 #include <jansson.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -246,7 +247,7 @@ struct status oci_index_decode(struct bytes json, const struct architecture *wan
 static bool layer_type_ok(const char *type)
 {
     static const char *const ends[] = {".tar", ".tar+gzip", ".tar.gzip", ".tar+zstd", ".tar.zstd"};
-    for (size_t i = 0; type != NULL && i < sizeof ends / sizeof ends[0]; i++) {
+    for (size_t i = 0; type != NULL && i < countof(ends); i++) {
         if (ends_with(type, ends[i])) {
             return strstr(type, "foreign") == NULL;
         }

@@ -4,6 +4,7 @@
 #include "common/clock.h"
 
 #include <ctype.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -26,7 +27,7 @@ bool tool_output_is_verbose(void)
 static bool is_for_the_user(const char *line)
 {
     static const char *const starts[] = {"warning: ", "note: ", "packages.", "skep: "};
-    for (size_t i = 0; i < sizeof starts / sizeof starts[0]; i++) {
+    for (size_t i = 0; i < countof(starts); i++) {
         if (strncmp(line, starts[i], strlen(starts[i])) == 0) {
             return true;
         }

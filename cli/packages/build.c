@@ -23,6 +23,7 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -363,7 +364,7 @@ static void tool_follow(const struct deployment *d, pid_t pid, int from, struct 
     AUTO_CLOSE int process = pidfd_open(pid, 0);
     struct pollfd events[] = {{.fd = process, .events = POLLIN}, {.fd = from, .events = POLLIN}};
     while (events[0].revents == 0 && (process >= 0 || events[1].fd >= 0)) {
-        (void)poll(events, sizeof events / sizeof events[0], TOOL_POLL_MS);
+        (void)poll(events, countof(events), TOOL_POLL_MS);
         if (pipe_read(from, to) == 0) {
             events[1].fd = -1;
         }

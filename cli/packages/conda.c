@@ -11,6 +11,7 @@
 #include "common/mem.h"
 
 #include <jansson.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -193,7 +194,7 @@ static struct status record_trim(struct build *b, const char *path)
     static const char *const kept[] = {"name", "version", "build", "subdir"};
     struct buffer text = {};
     json_t *record = json_load_file(path, 0, NULL), *trimmed = mem_must(json_object());
-    for (size_t i = 0; i < sizeof kept / sizeof kept[0]; i++) {
+    for (size_t i = 0; i < countof(kept); i++) {
         (void)json_object_set(trimmed, kept[i], json_object_get(record, kept[i]));
     }
     struct status s = buffer_append_json(&text, trimmed, JSON_INDENT(2));

@@ -4,6 +4,7 @@
 #include "cli/common/programs.h"
 #include "common/function/package.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -85,7 +86,7 @@ static const char *source_find(struct build *b, const char *url)
     const char *const files[] = {b->file != NULL ? b->file : "skep.yaml",
                                  build_text(b, "%spyproject.toml", build_home(b, b->lock_name)),
                                  b->lock_name};
-    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+    for (size_t i = 0; i < countof(files); i++) {
         char *text;
         if (status_is_ok(build_read(b, files[i], &text)) && strstr(text, mark) != NULL) {
             return files[i];

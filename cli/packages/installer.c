@@ -11,6 +11,7 @@
 #include "common/clock.h"
 #include "common/file.h"
 
+#include <stdcountof.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -262,7 +263,7 @@ static struct status part_fetch(struct deployment *d, struct build *b, size_t in
     if (archive < 0) {
         return build_file_fail(b, path);
     }
-    const struct builder_command command = {.arg = {words, sizeof words / sizeof words[0]},
+    const struct builder_command command = {.arg = {words, countof(words)},
                                             .input = empty,
                                             .output = archive,
                                             .on_wait = layers_renew,

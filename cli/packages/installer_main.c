@@ -11,6 +11,7 @@
 #include "common/cleanup.h"
 #include "common/file.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -38,7 +39,7 @@ static struct status home_make(struct errmsg *msg)
                                           HOME "/.config", HOME "/.config/containers"};
     static const char policy[] = "{\"default\": [{\"type\": \"insecureAcceptAnything\"}]}\n";
     const char *credentials = getenv("DOCKER_AUTH_CONFIG");
-    for (size_t i = 0; i < sizeof folders / sizeof folders[0]; i++) {
+    for (size_t i = 0; i < countof(folders); i++) {
         (void)mkdir(folders[i], 0700);
     }
     (void)setenv("HOME", HOME, 1);

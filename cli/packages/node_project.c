@@ -8,6 +8,7 @@
 
 #include <fnmatch.h>
 #include <limits.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -33,7 +34,7 @@ static const struct node_tool tools[] = {
            "--no-update-notifier"),
      NULL},
 };
-enum { TOOLS = sizeof tools / sizeof tools[0] };
+enum { TOOLS = countof(tools) };
 
 static const struct node_tool yarn_since_2 = {
     "yarn.lock", "yarn",
@@ -206,7 +207,7 @@ static void root_check(struct build *b)
 static const char *local_path(const char *range)
 {
     static const char *const marks[] = {"file:", "link:", "portal:"};
-    for (size_t i = 0; i < sizeof marks / sizeof marks[0]; i++) {
+    for (size_t i = 0; i < countof(marks); i++) {
         if (strncmp(range, marks[i], strlen(marks[i])) == 0) {
             return range + strlen(marks[i]);
         }
@@ -255,7 +256,7 @@ static struct status locals_find(struct build *b, const char *member, const json
 {
     static const char *const sections[] = {"dependencies", "optionalDependencies",
                                            "devDependencies"};
-    for (size_t i = 0; i < sizeof sections / sizeof sections[0]; i++) {
+    for (size_t i = 0; i < countof(sections); i++) {
         const char *name;
         json_t *range;
         json_object_foreach(json_object_get(manifest, sections[i]), name, range) {
@@ -286,7 +287,7 @@ static const char *tool_package(struct build *b, const char *named, const char *
     const struct node_build *n = b->own;
     const char *program = n->tool->program, *at = named != NULL ? strchr(named, '@') : NULL;
     const char *version = at != NULL && at[1] >= '0' && at[1] <= '9' ? at + 1 : NULL;
-    for (size_t i = 0; version == NULL && i < sizeof formats / sizeof formats[0]; i++) {
+    for (size_t i = 0; version == NULL && i < countof(formats); i++) {
         if (strcmp(formats[i].program, program) == 0 && strstr(lock, formats[i].mark) != NULL) {
             version = formats[i].version;
         }

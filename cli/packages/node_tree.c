@@ -7,6 +7,7 @@
 
 #include <fcntl.h>
 #include <limits.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -102,7 +103,7 @@ static void gyp_files_remove(struct build *b, const char *folder)
             (void)unlink(entries.items[i]);
         }
     }
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         (void)beneath_remove(AT_FDCWD, build_text(b, "%s/build/%s", folder, names[i]));
     }
 }
@@ -209,7 +210,7 @@ struct status node_tree_finish(struct build *b, const char *copy)
     }
     TRY(scripts_run(b, copy));
     TRY(links_retarget(b, copy));
-    for (size_t i = 0; i < sizeof states / sizeof states[0]; i++) {
+    for (size_t i = 0; i < countof(states); i++) {
         (void)beneath_remove(AT_FDCWD, build_text(b, "%s/%s", b->tree, states[i]));
     }
     /* The inventory of packages recognizes a node_modules by this file. */

@@ -2,6 +2,7 @@
  * becomes the layer. */
 #include "cli/packages/node.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -50,7 +51,7 @@ static struct status paths_copy(struct build *b, const char *copy)
               "--target-directory", copy, "--");
     const size_t head = command.count;
     words_add_all(b, &command, n->locals.items);
-    for (size_t i = 0; i < sizeof used / sizeof used[0] && b->native.lock_name != NULL; i++) {
+    for (size_t i = 0; i < countof(used) && b->native.lock_name != NULL; i++) {
         if (project_has(b, used[i])) {
             words_add(b, &command, used[i]);
         }
@@ -86,7 +87,7 @@ static struct status copy_make(struct build *b, const char *copy)
         return build_file_fail(b, copy);
     }
     TRY(build_write(b, build_text(b, "%s/package.json", copy), n->manifest));
-    for (size_t i = 0; i < sizeof settings / sizeof settings[0]; i++) {
+    for (size_t i = 0; i < countof(settings); i++) {
         TRY(project_has(b, settings[i]) ? text_copy(b, settings[i], copy) : status_ok());
     }
     TRY(paths_copy(b, copy));

@@ -6,6 +6,7 @@
 
 #include <errno.h>
 #include <limits.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -32,7 +33,7 @@ static const struct python_tool tools[] = {
     {"pylock.toml", "uv", "pip freeze", WORDS("pip", "sync", "pylock.toml"), true},
     {"Pipfile.lock", "pipenv", "pipenv requirements", NULL, false},
 };
-enum { TOOLS = sizeof tools / sizeof tools[0] };
+enum { TOOLS = countof(tools) };
 
 bool python_tool_reads(const char *file_name)
 {

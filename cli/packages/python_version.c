@@ -5,6 +5,7 @@
 #include "cli/packages/python.h"
 #include "cli/packages/uv.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -38,7 +39,7 @@ const char *python_program_find(struct build *b)
 {
     const char *version = b->project->python_version, *program = b->project->conda_python;
     const char *const names[] = {"/usr/bin/python3", build_text(b, "python%s", version), "python3"};
-    for (size_t i = 0; i < sizeof names / sizeof names[0] && program == NULL; i++) {
+    for (size_t i = 0; i < countof(names) && program == NULL; i++) {
         const char *path, *found = program_ask(b, names[i], &path);
         program = found != NULL && strcmp(found, version) == 0 ? path : NULL;
     }

@@ -3,6 +3,7 @@
 #include "cli/packages/python.h"
 
 #include <fnmatch.h>
+#include <stdcountof.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -106,7 +107,7 @@ static bool has_packages(struct build *b, const char *folder)
     bool found = false;
     for (size_t i = 0; i < entries.count && !found; i++) {
         found = access(build_text(b, "%s/index.html", entries.items[i]), F_OK) == 0;
-        for (size_t k = 0; k < sizeof patterns / sizeof patterns[0]; k++) {
+        for (size_t k = 0; k < countof(patterns); k++) {
             found = found || fnmatch(patterns[k], strrchr(entries.items[i], '/') + 1, 0) == 0;
         }
     }

@@ -11,6 +11,7 @@
 #include <errno.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <string.h>
 #include <sys/random.h>
 #include <sys/signalfd.h>
@@ -246,7 +247,7 @@ static bool order_report(struct pool_runner *r, const struct order *o)
         {.key = "message", .value = result->message},
         {.key = "retry_after_s", .value = result->retry_after_s > 0 ? seconds : ""},
         {.key = "id", .value = result->id}};
-    size_t count = 0, fixed_count = sizeof fixed / sizeof fixed[0];
+    size_t count = 0, fixed_count = countof(fixed);
     struct pair *args =
         mem_must(arena_zalloc(&texts, fixed_count + result->machines_count, sizeof *args));
     for (size_t i = 0; i < fixed_count; i++) {

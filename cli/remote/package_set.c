@@ -12,6 +12,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -324,7 +325,7 @@ void package_set_close(struct package_set *p)
     for (size_t i = 0; i < PACKAGES; i++) {
         buffer_close(&p->files[i]);
     }
-    for (size_t i = 0; i < sizeof p->bundles / sizeof p->bundles[0]; i++) {
+    for (size_t i = 0; i < countof(p->bundles); i++) {
         if (p->bundles[i] >= 0) {
             (void)close(p->bundles[i]);
             p->bundles[i] = -1;

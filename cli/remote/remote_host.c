@@ -9,6 +9,7 @@
 #include <ctype.h>
 #include <inttypes.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <string.h>
 #include <time.h>
 
@@ -324,7 +325,7 @@ int remote_hosts_print(const struct remote_hosts *l, bool json)
                                       {"installed", installed, 0},
                                       {"action", h->action, 0}};
         r.rows[i].fields = memcpy(mem_must(arena_alloc(&a, sizeof fields)), fields, sizeof fields);
-        r.rows[i].fields_count = sizeof fields / sizeof fields[0];
+        r.rows[i].fields_count = countof(fields);
     }
     int code = output_list(json, &r, columns, "no hosts");
     arena_close(&a);

@@ -3,6 +3,7 @@
 #include "cli/remote/this_machine.h"
 #include "common/mem.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -93,7 +94,7 @@ void ssh_command(const char *script, const char *const *args, struct buffer *out
     const char *const words[] = {"-c", AS_ROOT, "sh", "sh",   "-c", WITH_PATH,
                                  "sh", "sh",    "-c", script, "sh"};
     put(out, "sh", 2);
-    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+    for (size_t i = 0; i < countof(words); i++) {
         word_put(out, words[i]);
     }
     for (size_t i = 0; args[i] != NULL; i++) {
@@ -109,7 +110,7 @@ static struct status start_here(struct child *c, const char *script, const char 
     enum { SUDO_WORDS = 5 };
     const char *const words[] = {"sudo",   "-n", "--", "setsid", "-w",   "sh", "-c",
                                  AS_LOGIN, "sh", "sh", "-c",     script, "sh"};
-    const size_t fixed = sizeof words / sizeof words[0];
+    const size_t fixed = countof(words);
     size_t count = 0;
     TRY(this_machine_sudo(msg));
     while (args[count] != NULL) {

@@ -19,6 +19,7 @@
 #include <libgen.h>
 #include <limits.h>
 #include <pwd.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -354,7 +355,7 @@ static struct status hostless_check(const struct up *u, struct errmsg *msg)
             "cluster %s runs elsewhere; give hosts with --schedulers, --agents or --web",
             u->known.cluster);
     }
-    for (size_t i = 0; i < sizeof endings / sizeof endings[0] && !u->known.restore; i++) {
+    for (size_t i = 0; i < countof(endings) && !u->known.restore; i++) {
         char file[NAME_BYTES_MAX + 8];
         struct stat found;
         (void)snprintf(file, sizeof file, "%.63s%s", u->known.cluster, endings[i]);

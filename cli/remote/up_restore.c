@@ -4,6 +4,7 @@
 #include "common/cleanup.h"
 
 #include <errno.h>
+#include <stdcountof.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -73,7 +74,7 @@ static struct status backup_command(struct up *u, const char **words, size_t cou
                                      {"--endpoint", o->endpoint},
                                      {"--endpoint-ca", o->endpoint_ca},
                                      {"--region", o->region}};
-    for (size_t i = 0; is_bucket(object) && i < sizeof bucket / sizeof bucket[0]; i++) {
+    for (size_t i = 0; is_bucket(object) && i < countof(bucket); i++) {
         if (bucket[i][1] != NULL) {
             words[count++] = bucket[i][0];
             words[count++] = bucket[i][1];

@@ -9,6 +9,7 @@
 #include "common/mem.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -447,7 +448,7 @@ static int table_print(struct roll *r)
                                       {"stays", holds[node_of(r->items[i])->mark.hold], 0}};
         table.rows[i].fields =
             memcpy(mem_must(arena_alloc(&r->arena, sizeof fields)), fields, sizeof fields);
-        table.rows[i].fields_count = sizeof fields / sizeof fields[0];
+        table.rows[i].fields_count = countof(fields);
     }
     return output_list(r->view.cli->json, &table,
                        (const char *[]){"node", "action", "?stays", NULL}, "");

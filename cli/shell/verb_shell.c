@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -154,7 +155,7 @@ static struct status options_check(const struct cli *cli, bool visits, uint32_t 
     const struct pair names[] = {{"--saved", o->saved, 0},
                                  {"--save-as", o->save_as, 0},
                                  {"--subdirectory", o->subdirectory, 0}};
-    for (const struct pair *p = names; p < names + sizeof names / sizeof names[0]; p++) {
+    for (const struct pair *p = names; p < names + countof(names); p++) {
         struct name name;
         TRY(p->value == NULL ? status_ok()
                              : name_parse(p->key, p->value, strlen(p->value), &name, msg));

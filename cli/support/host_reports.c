@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -36,7 +37,7 @@ static const struct visit_kind {
      "exit 0",
      false},
 };
-enum { KINDS = sizeof kinds / sizeof kinds[0], VISITS_AT_ONCE = KINDS * REMOTE_AT_ONCE };
+enum { KINDS = countof(kinds), VISITS_AT_ONCE = KINDS * REMOTE_AT_ONCE };
 
 struct visit {
     const struct remote_host *host; /* NULL: the slot is free */
@@ -46,7 +47,7 @@ struct visit {
 };
 
 static const int signals[] = {SIGINT, SIGTERM, SIGHUP};
-enum { SIGNALS = sizeof signals / sizeof signals[0] };
+enum { SIGNALS = countof(signals) };
 static volatile sig_atomic_t interrupted;
 
 static void on_signal(int)

@@ -14,6 +14,7 @@
 #include "common/file.h"
 
 #include <errno.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -180,7 +181,7 @@ static int result_print(const struct cli *cli, const char *path, const struct bu
     struct pair fields[] = {{.key = "file", .value = path},
                             {.key = "files", .value = files, .value_kind = 1},
                             {.key = "gaps", .value = gaps, .value_kind = 1}};
-    return output_done(cli, fields, sizeof fields / sizeof fields[0],
+    return output_done(cli, fields, countof(fields),
                        "wrote %s: %s files, %s missing; begin with its index.md", path, files,
                        gaps);
 }

@@ -8,6 +8,7 @@
 
 #include <inttypes.h>
 #include <limits.h>
+#include <stdcountof.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -169,7 +170,7 @@ static struct status list(struct volume_command *v)
                                       number_field(v, e, "modified_ms"),
                                       {.key = "used_by", .value = users}};
         if (name[0] != '.') {
-            row_add(v, &r, fields, sizeof fields / sizeof fields[0]);
+            row_add(v, &r, fields, countof(fields));
         }
     }
     (void)output_list(v->cli->json, &r, columns, "no shared volumes");
@@ -206,7 +207,7 @@ static struct status ls(struct volume_command *v)
                                       {.key = "type", .value = volume_text(e, "type")},
                                       number_field(v, e, "bytes"),
                                       number_field(v, e, "modified_ms")};
-        row_add(v, &r, fields, sizeof fields / sizeof fields[0]);
+        row_add(v, &r, fields, countof(fields));
     }
     (void)output_list(v->cli->json, &r, columns, "no files");
     return status_ok();
@@ -230,9 +231,8 @@ static void copied_print(const struct volume_command *v, const struct volume_cop
     struct pair fields[] = {{.key = "path", .value = to},
                             {.key = "files", .value = files, .value_kind = 1},
                             {.key = "bytes", .value = bytes, .value_kind = 1}};
-    (void)output_done(v->cli, fields, sizeof fields / sizeof fields[0],
-                      "copied %s file%s with %s bytes to %s\n", files, c->files == 1 ? "" : "s",
-                      bytes, to);
+    (void)output_done(v->cli, fields, countof(fields), "copied %s file%s with %s bytes to %s\n",
+                      files, c->files == 1 ? "" : "s", bytes, to);
 }
 
 static struct status input_unnamed(struct volume_command *v)

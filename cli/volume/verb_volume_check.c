@@ -6,6 +6,7 @@
 #include "common/mem.h"
 #include "proto/volumes.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 #define OWNERS                                                                                     \
@@ -37,7 +38,7 @@ static const struct test {
      {"1lock", "2see lock"},
      NULL},
 };
-enum { TESTS = sizeof tests / sizeof tests[0] };
+enum { TESTS = countof(tests) };
 
 struct check {
     struct cli *cli;
@@ -67,7 +68,7 @@ static void row_add(struct check *c, const char *test, const char *where, const 
     struct pair *copy = mem_must(arena_alloc(&c->arena, sizeof fields));
     memcpy(copy, fields, sizeof fields);
     c->rows.rows[c->rows.rows_count++] =
-        (struct record){.fields = copy, .fields_count = sizeof fields / sizeof fields[0]};
+        (struct record){.fields = copy, .fields_count = countof(fields)};
     c->failed = c->failed || (problem[0] != '\0' && !warns);
 }
 

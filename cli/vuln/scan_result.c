@@ -5,6 +5,7 @@
 #include "common/utf8.h"
 
 #include <jansson.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -387,7 +388,7 @@ static const struct format {
 
 static struct status report_read(struct reading *r, const json_t *root)
 {
-    for (const struct format *f = formats; f < formats + sizeof formats / sizeof formats[0]; f++) {
+    for (const struct format *f = formats; f < formats + countof(formats); f++) {
         const json_t *list = json_object_get(root, f->list), *item;
         if (json_object_get(root, f->mark) == NULL) {
             continue;

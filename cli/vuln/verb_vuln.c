@@ -4,6 +4,7 @@
 #include "cli/vuln/scanner.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -147,7 +148,7 @@ static int scan_end(struct scan *s, struct arena *a)
         {"without_fix", record_value(row, "without_fix"), 1},
         {"without_inventory", record_value(row, "without_inventory"), 1},
     };
-    code = output_done(s->cli, fields, sizeof fields / sizeof fields[0],
+    code = output_done(s->cli, fields, countof(fields),
                        "scanned %u inventor%s; findings: %s open, %s overdue, %s", s->scanned,
                        s->scanned == 1 ? "y" : "ies", fields[2].value, fields[3].value, closed);
     return s->lossy ? CLI_FAILED : code;

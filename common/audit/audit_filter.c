@@ -2,6 +2,7 @@
 
 #include "common/audit/caller_name.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -38,7 +39,7 @@ static bool names_function_or_secret(const struct audit_line *r)
     static const char *const actions[] = {
         "function", "secret", "snapshot", "invocation", "dead",  "call",        "spawn",
         "deploy",   "logs",   "outcome",  "release",    "cache", "saved.delete"};
-    for (size_t i = 0; i < sizeof actions / sizeof actions[0]; i++) {
+    for (size_t i = 0; i < countof(actions); i++) {
         if (starts_word(r->action, actions[i], "._")) {
             return true;
         }
@@ -131,7 +132,7 @@ static bool has_name(const struct audit_line *r, const char *scope, const char *
                  (second != NULL && strcmp(second + 1, wanted) == 0) ||
                  (strchr(scope, '/') != NULL &&
                   strcmp(qname_strip_default(scope), qname_strip_default(wanted)) == 0);
-    for (size_t i = 0; i < sizeof keys / sizeof keys[0] && !found; i++) {
+    for (size_t i = 0; i < countof(keys) && !found; i++) {
         found = detail_has(r->detail, keys[i], wanted);
     }
     return found;
@@ -142,7 +143,7 @@ static bool has_plain_name(const struct audit_line *r, const char *plain)
 {
     static const char *const keys[] = {"volume=", "cache=", "secret=", "schedule=", "saved="};
     bool found = has_name(r, "", plain);
-    for (size_t i = 0; i < sizeof keys / sizeof keys[0] && !found; i++) {
+    for (size_t i = 0; i < countof(keys) && !found; i++) {
         found = detail_has(r->detail, keys[i], plain);
     }
     return found;

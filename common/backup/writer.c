@@ -6,6 +6,7 @@
 #include "common/mem.h"
 
 #include <openssl/evp.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <zstd.h>
@@ -261,7 +262,7 @@ struct status backup_writer_finish(struct backup_writer *w, uint64_t dropped, co
     const uint64_t numbers[] = {t->state_bytes, t->chunks, t->payloads, t->dropped, t->data_bytes};
     w->plain.size = 0;
     struct status s = status_ok();
-    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0] && status_is_ok(s); i++) {
+    for (size_t i = 0; i < countof(numbers) && status_is_ok(s); i++) {
         s = buffer_put_u64(&w->plain, numbers[i]);
     }
     if (!status_is_ok(s)) {

@@ -5,6 +5,7 @@
 #include "common/mem.h"
 
 #include <sched.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/sysinfo.h>
@@ -14,7 +15,7 @@ static const char *const gvisor_choices[] = {"auto", "kvm", "systrap", "ptrace",
 
 const char *gvisor_choice_name(enum gvisor_choice choice)
 {
-    CHECK((size_t)choice < sizeof gvisor_choices / sizeof gvisor_choices[0] - 1);
+    CHECK((size_t)choice < countof(gvisor_choices) - 1);
     return gvisor_choices[choice];
 }
 
@@ -41,7 +42,7 @@ static bool etc_is_refused(const char *name)
         "passwd",      "pki",     "shadow", "skep",        "ssh",        "ssl",
         "resolv.conf", "subgid",  "subuid", "sudoers",     "sudoers.d",  "wireguard",
     };
-    for (size_t i = 0; i < sizeof refused / sizeof refused[0]; i++) {
+    for (size_t i = 0; i < countof(refused); i++) {
         size_t size = strlen(refused[i]);
         if (strncmp(name, refused[i], size) == 0 &&
             (name[size] == '\0' || strcmp(name + size, "-") == 0)) {

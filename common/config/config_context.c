@@ -8,6 +8,7 @@
 
 #include <fcntl.h>
 #include <limits.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -79,7 +80,7 @@ static struct status context_check(const struct context *c, char key[YAMLDOC_PAT
         const char *key;
         const char *path;
     } paths[] = {{"ca", c->ca}, {"cert", c->cert}, {"key", c->key}};
-    for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
+    for (size_t i = 0; i < countof(paths); i++) {
         (void)snprintf(key, YAMLDOC_PATH_BYTES, "%s", paths[i].key);
         TRY(paths[i].path != NULL
                 ? path_check(paths[i].path, msg)

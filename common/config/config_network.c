@@ -4,6 +4,7 @@
 #include "common/check.h"
 #include "common/units.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 /* HOST of HOST:PORT: a name, an IPv4 address, or an IPv6 address in brackets. */
@@ -74,7 +75,7 @@ struct status network_resolver_parse(const char *text, struct ip_range *out, str
         return status_fail(msg, STATUS_INVALID,
                            "must be one address, such as 10.0.0.2 or [fd00::2]");
     }
-    for (size_t i = 0; i < sizeof none / sizeof none[0]; i++) {
+    for (size_t i = 0; i < countof(none); i++) {
         struct ip_range range;
         struct status s = ip_range_parse(none[i].range, &range, NULL);
         CHECK(status_is_ok(s));

@@ -10,6 +10,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
@@ -464,7 +465,7 @@ static struct status syntax_error(const struct yamldoc *d, const yaml_parser_t *
         colon_line_find(d, p->problem_mark.line, &line)) {
         return fail_line(d, line, STATUS_INVALID, msg, NO_BREAK_SPACE);
     }
-    for (size_t i = 0; i < sizeof syntax_advice / sizeof syntax_advice[0]; i++) {
+    for (size_t i = 0; i < countof(syntax_advice); i++) {
         const char *says = syntax_advice[i].says;
         if (strstr(problem, says) != NULL ||
             (p->context != NULL && strstr(p->context, says) != NULL)) {
@@ -617,7 +618,7 @@ struct status yamldoc_open(struct yamldoc **out, const char *path, struct errmsg
 bool yamldoc_bool(const char *text, bool *out)
 {
     static const char *const words[] = {"false", "true", "no", "yes", "off", "on"};
-    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+    for (size_t i = 0; i < countof(words); i++) {
         if (strcasecmp(text, words[i]) == 0) {
             *out = i % 2 == 1;
             return true;

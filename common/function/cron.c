@@ -3,6 +3,7 @@
 #include "common/dates.h"
 #include "common/units.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -192,7 +193,7 @@ struct status cron_parse(const char *text, struct cron *out, struct errmsg *msg)
         TRY(take_every(text + 6, &c, msg));
     } else if (text[0] == '@') {
         const char *wanted = NULL;
-        for (size_t i = 0; i < sizeof shorthands / sizeof shorthands[0]; i++) {
+        for (size_t i = 0; i < countof(shorthands); i++) {
             wanted = strcmp(text, shorthands[i].name) == 0 ? shorthands[i].fields : wanted;
         }
         if (wanted == NULL) {

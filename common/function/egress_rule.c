@@ -4,6 +4,7 @@
 #include "common/units.h"
 
 #include <arpa/inet.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -30,14 +31,14 @@ static const struct egress_refusal refusals[] = {
 
 const struct egress_refusal *egress_refusal_at(size_t i)
 {
-    return i < sizeof refusals / sizeof refusals[0] ? &refusals[i] : NULL;
+    return i < countof(refusals) ? &refusals[i] : NULL;
 }
 
 const char *egress_private_range_at(size_t i)
 {
     static const char *const ranges[] = {"10.0.0.0/8",   "100.64.0.0/10",  "172.16.0.0/12",
                                          "192.0.0.0/24", "192.168.0.0/16", "198.18.0.0/15"};
-    return i < sizeof ranges / sizeof ranges[0] ? ranges[i] : NULL;
+    return i < countof(ranges) ? ranges[i] : NULL;
 }
 
 /* ---- Numbers ---- */
@@ -194,7 +195,7 @@ static struct status ports_read(const char **at, struct egress_rule *r, struct e
 
 static struct status refusal_check(const struct egress_rule *r, struct errmsg *msg)
 {
-    for (size_t i = 0; i < sizeof refusals / sizeof refusals[0]; i++) {
+    for (size_t i = 0; i < countof(refusals); i++) {
         struct ip_range range;
         struct status s = ip_range_parse(refusals[i].range, &range, NULL);
         CHECK(status_is_ok(s));

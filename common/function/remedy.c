@@ -2,6 +2,7 @@
 
 #include "common/check.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 #define ISOLATE "to hide the node's Python packages, set packages.isolated: true"
@@ -142,7 +143,7 @@ static bool matches(const struct remedy *r, struct bytes text, unsigned facts)
 
 const char *remedy_find(struct bytes text, unsigned facts)
 {
-    for (size_t i = 0; i < sizeof remedies / sizeof remedies[0]; i++) {
+    for (size_t i = 0; i < countof(remedies); i++) {
         if (matches(&remedies[i], text, facts)) {
             return remedies[i].advice;
         }

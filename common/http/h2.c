@@ -11,6 +11,7 @@
 
 #include <endian.h>
 #include <nghttp2/nghttp2.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -504,8 +505,7 @@ static bool h2_open(struct http_session *s)
     if (h == NULL || (h->nghttp2 = nghttp2_new(s)) == NULL) {
         return false;
     }
-    submitted(
-        s, nghttp2_submit_settings(h->nghttp2, 0, settings, sizeof settings / sizeof settings[0]));
+    submitted(s, nghttp2_submit_settings(h->nghttp2, 0, settings, countof(settings)));
     submitted(s, nghttp2_session_set_local_window_size(h->nghttp2, 0, 0, CONNECTION_WINDOW_BYTES));
     h2_pump(s); /* SETTINGS goes before whatever goaway_put writes. */
     return !s->broken;

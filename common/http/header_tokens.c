@@ -4,6 +4,7 @@
 #include "common/mem.h"
 #include "common/pki/token_form.h"
 
+#include <stdcountof.h>
 #include <string.h>
 #include <strings.h>
 
@@ -48,7 +49,7 @@ static bool has_plain_token(struct bytes text)
     if (memmem(text.data, text.size, COMMON_PREFIX, strlen(COMMON_PREFIX)) == NULL) {
         return false;
     }
-    for (size_t i = 0; i < sizeof forms / sizeof forms[0]; i++) {
+    for (size_t i = 0; i < countof(forms); i++) {
         if (has_form(text, &forms[i])) {
             return true;
         }

@@ -1,6 +1,7 @@
 /* The fixed texts of HTTP, and the form of server-sent events. */
 #include "common/http/http.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 const char *http_status_text(unsigned status)
@@ -48,7 +49,7 @@ const char *http_status_text(unsigned status)
         {504, "Gateway Timeout"},
         {505, "HTTP Version Not Supported"},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         if (rows[i].status == status) {
             return rows[i].text;
         }

@@ -3,6 +3,7 @@
 #include "common/units.h"
 #include "proto/drill.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 static const struct peer_word {
@@ -16,7 +17,7 @@ static const struct peer_word {
 static struct status peer_parse(const char *text, size_t size, struct fault_peer *out,
                                 struct errmsg *msg)
 {
-    for (size_t i = 0; i < sizeof peer_words / sizeof peer_words[0]; i++) {
+    for (size_t i = 0; i < countof(peer_words); i++) {
         const struct peer_word *w = &peer_words[i];
         size_t length = strlen(w->text);
         bool named = w->text[length - 1] == '/';

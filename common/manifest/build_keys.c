@@ -7,6 +7,7 @@
 #include "common/manifest/volumes.h"
 #include "proto/volumes.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -24,7 +25,7 @@ const struct base_release *base_release_find(const char *image)
         {BASE_IMAGE_PREFIX "bookworm", "bookworm", "3.11"},
         {BASE_IMAGE_PREFIX "trixie", "trixie", "3.13"},
     };
-    for (size_t i = 0; i < sizeof releases / sizeof releases[0]; i++) {
+    for (size_t i = 0; i < countof(releases); i++) {
         if (strcmp(releases[i].image, image) == 0) {
             return &releases[i];
         }
@@ -252,7 +253,7 @@ static struct status step_rules(const struct manifest_checker *c, const struct s
     const size_t used = strlen(c->key);
     const char *kind = NULL;
     bool any = false;
-    for (const struct key_use *u = uses; u < uses + sizeof uses / sizeof uses[0]; u++) {
+    for (const struct key_use *u = uses; u < uses + countof(uses); u++) {
         any = any || u->given;
         kind = kind == NULL && u->given && strcmp(u->key, u->kinds) == 0 ? u->key : kind;
         if (u->given && (kind != NULL ? strstr(u->kinds, kind) == NULL : !u->configures)) {

@@ -1,12 +1,13 @@
 #include "common/manifest/defaults.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 /* The ways to name a function's program. Setting one way inherits no key of another, and
  * setting another runtime inherits none of these keys. */
 static const char *const program_keys[][6] = {
     {"runtime", "handler", "python", "arguments", "batch"}, {"command"}, {"server"}};
-enum { PROGRAM_WAYS = sizeof program_keys / sizeof program_keys[0] };
+enum { PROGRAM_WAYS = countof(program_keys) };
 
 /* Without a value these stay, for the loader to refuse. */
 static const char *const protections[] = {"data_class", "isolation", NULL};

@@ -17,6 +17,7 @@
 #include "common/manifest/web.h"
 #include "proto/holds.h"
 
+#include <stdcountof.h>
 #include <string.h>
 #include <strings.h>
 
@@ -144,7 +145,7 @@ bool variable_sounds_secret(const char *name)
                                        "SECRET",     "TOKEN",       "API_KEY",    "APIKEY",
                                        "SECRET_KEY", "PRIVATE_KEY", "ACCESS_KEY"};
     size_t size = strlen(name);
-    for (size_t i = 0; i < sizeof ends / sizeof ends[0]; i++) {
+    for (size_t i = 0; i < countof(ends); i++) {
         size_t end = strlen(ends[i]);
         if (size >= end && strcasecmp(name + size - end, ends[i]) == 0) {
             return true;

@@ -12,6 +12,7 @@
 #include "proto/holds.h"
 #include "proto/volumes.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -371,7 +372,7 @@ static uint32_t sizes_omitted(const struct loader *l)
         {"root", SIZE_ROOT},
     };
     uint32_t omitted = 0;
-    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
+    for (size_t i = 0; i < countof(keys); i++) {
         omitted |= is_omitted(l, keys[i].path) ? keys[i].bit : 0;
     }
     omitted |= limit_is_auto(yamlkeys_value(l->doc->root, "resources.cpu")) ? SIZE_CPU : 0;

@@ -2,6 +2,7 @@
 
 #include "common/units.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -84,7 +85,7 @@ void spec_release_default(struct function_spec *spec)
     static struct text steps[] = {{"10%"}, {"50%"}};
     if (spec->release_steps_count == 0) {
         spec->release_steps = steps;
-        spec->release_steps_count = sizeof steps / sizeof steps[0];
+        spec->release_steps_count = countof(steps);
     }
 }
 

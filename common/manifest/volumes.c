@@ -6,6 +6,7 @@
 #include "common/manifest/root.h"
 #include "common/units.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -40,7 +41,7 @@ static const char *reserved_by(const char *path)
         "/bin",  "/dev", "/etc", "/lib", "/lib32",    "/lib64",     "/libx32", "/run",
         "/sbin", "/sys", "/tmp", "/usr", "/opt/skep", SCRATCH_PATH, "/proc",
     };
-    for (size_t i = 0; i < sizeof reserved / sizeof reserved[0]; i++) {
+    for (size_t i = 0; i < countof(reserved); i++) {
         if (overlap(path, reserved[i])) {
             return reserved[i];
         }
@@ -73,7 +74,7 @@ static bool belongs_to_image(const char *path)
 {
     static const char *const written[] = {"/etc/group", "/etc/hostname", "/etc/hosts",
                                           "/etc/passwd", "/etc/resolv.conf"};
-    for (size_t i = 0; i < sizeof written / sizeof written[0]; i++) {
+    for (size_t i = 0; i < countof(written); i++) {
         if (overlap(path, written[i])) {
             return false;
         }

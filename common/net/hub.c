@@ -8,6 +8,7 @@
 
 #include <netinet/in.h>
 #include <openssl/rand.h>
+#include <stdcountof.h>
 #include <string.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
@@ -142,7 +143,7 @@ static const struct nng_row nng_rows[] = {
 
 static const struct nng_row *nng_row_find(int rv)
 {
-    for (size_t i = 0; i < sizeof nng_rows / sizeof nng_rows[0]; i++) {
+    for (size_t i = 0; i < countof(nng_rows); i++) {
         if (nng_rows[i].rv == rv) {
             return &nng_rows[i];
         }
@@ -220,7 +221,7 @@ static void hub_handles_close(struct link_hub *hub)
     uv_handle_t *handles[] = {(uv_handle_t *)&hub->wake,        (uv_handle_t *)&hub->before_poll,
                               (uv_handle_t *)&hub->after_poll,  (uv_handle_t *)&hub->timer,
                               (uv_handle_t *)&hub->stall_timer, (uv_handle_t *)&hub->hurry};
-    for (size_t i = 0; i < sizeof handles / sizeof handles[0]; i++) {
+    for (size_t i = 0; i < countof(handles); i++) {
         uv_close(handles[i], on_handle_closed);
     }
 }

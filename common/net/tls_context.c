@@ -8,6 +8,7 @@
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
@@ -270,7 +271,7 @@ static void alert_explain(struct tls_check *check, int alert, X509 *own)
         dates_explain(check, own);
         return;
     }
-    for (size_t i = 0; i < sizeof alerts / sizeof alerts[0]; i++) {
+    for (size_t i = 0; i < countof(alerts); i++) {
         if (alerts[i].alert == alert) {
             refuse(check, REFUSAL_BY_PEER, "%s", alerts[i].reason);
             return;

@@ -10,6 +10,7 @@
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/x509_vfy.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
@@ -153,7 +154,7 @@ static void span_format(int64_t span_s, char out[SPAN_STRING_BYTES])
         const char *name;
     } units[] = {{86400, "day"}, {3600, "hour"}, {60, "minute"}, {1, "second"}};
     size_t i = 0;
-    while (i + 1 < sizeof units / sizeof units[0] && span_s < units[i].s) {
+    while (i + 1 < countof(units) && span_s < units[i].s) {
         i++;
     }
     int64_t count = span_s / units[i].s;

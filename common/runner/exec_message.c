@@ -1,6 +1,7 @@
 #include "common/runner/exec_message.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <string.h>
 
 enum field_kind { FIELD_TEXT, FIELD_NUMBER, FIELD_WORDS };
@@ -34,7 +35,7 @@ static const struct field {
     FIELD(WORDS, secret),      FIELD(NUMBER, until_output),
     FIELD(NUMBER, entry),
 };
-enum { FIELDS_COUNT = sizeof fields / sizeof fields[0] };
+enum { FIELDS_COUNT = countof(fields) };
 
 /* ---- Decoding ---- */
 

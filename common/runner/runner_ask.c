@@ -3,6 +3,7 @@
 #include "common/check.h"
 #include "common/utf8.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 static bool text_take(struct bytes from, char out[RUNNER_ASK_TEXT_BYTES])
@@ -84,7 +85,7 @@ static struct status head_write(const struct runner_ask *a, struct buffer *data)
                              (uint8_t)strlen(a->text)};
     TRY(buffer_put_u32(data, a->timeout_ms));
     TRY(buffer_append(data, small, sizeof small));
-    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
+    for (size_t i = 0; i < countof(numbers); i++) {
         TRY(buffer_put_u64(data, numbers[i]));
     }
     return status_ok();

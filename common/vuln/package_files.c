@@ -2,6 +2,7 @@
 
 #include <fnmatch.h>
 #include <jansson.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -52,7 +53,7 @@ static bool path_matches(const char *pattern, const char *path)
 
 enum package_file package_file_of(const char *path)
 {
-    for (size_t i = 0; i < sizeof patterns / sizeof patterns[0]; i++) {
+    for (size_t i = 0; i < countof(patterns); i++) {
         if (path_matches(patterns[i].pattern, path)) {
             return patterns[i].kind;
         }

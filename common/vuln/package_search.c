@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <stdcountof.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -73,7 +74,7 @@ static void installed_read(struct search *s, int parent, const char *name)
 
 static bool is_of_distribution(const char *path)
 {
-    for (size_t i = 0; i < sizeof of_distribution / sizeof of_distribution[0]; i++) {
+    for (size_t i = 0; i < countof(of_distribution); i++) {
         if (strcmp(path, of_distribution[i]) == 0) {
             return true;
         }
@@ -137,7 +138,7 @@ struct status package_search_node(int root, const atomic_bool *cancel, struct bu
                                          "lib/apk/db/installed", "usr/lib/node_modules",
                                          "usr/local/lib"};
     struct search s = {.cancel = cancel};
-    for (size_t i = 0; i < sizeof places / sizeof places[0] && !is_canceled(&s); i++) {
+    for (size_t i = 0; i < countof(places) && !is_canceled(&s); i++) {
         (void)snprintf(s.path, sizeof s.path, "%s", places[i]);
         tree_search(&s, root, places[i], NODE_DEPTH_MAX);
     }

@@ -10,6 +10,7 @@
 #include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -57,7 +58,7 @@ static void characters_simplify(char *text)
     while (*text != '\0') {
         size_t size = 1;
         char c = *text;
-        for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        for (size_t i = 0; i < countof(rows); i++) {
             if (strncmp(text, rows[i].from, strlen(rows[i].from)) == 0) {
                 size = strlen(rows[i].from);
                 c = rows[i].to;

@@ -15,6 +15,7 @@
 #include <openssl/evp.h>
 #include <openssl/rand.h>
 #include <stdbool.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
@@ -342,7 +343,7 @@ static void unescape(char *text)
     for (const char *at = text; *at != '\0';) {
         size_t skip = 1;
         char c = *at;
-        for (size_t i = 0; i < sizeof entities / sizeof entities[0]; i++) {
+        for (size_t i = 0; i < countof(entities); i++) {
             if (strncmp(at, entities[i].entity, strlen(entities[i].entity)) == 0) {
                 c = entities[i].c;
                 skip = strlen(entities[i].entity);

@@ -8,6 +8,7 @@
 #include <ctype.h>
 #include <openssl/hmac.h>
 #include <openssl/sha.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -102,7 +103,7 @@ static struct status signature_compute(const struct signing *g, const char *regi
     (void)snprintf(text, sizeof text, ALGORITHM "\n%s\n%s\n%s", g->time, g->scope, hex);
     const char *const inputs[] = {g->day, region, "s3", "aws4_request", text};
     int key_size = snprintf(key, sizeof key, "AWS4%s", secret);
-    for (size_t i = 0; ok && i < sizeof inputs / sizeof inputs[0]; i++) {
+    for (size_t i = 0; ok && i < countof(inputs); i++) {
         ok = HMAC(EVP_sha256(), key, key_size, (const uint8_t *)inputs[i], strlen(inputs[i]),
                   digest, NULL) != NULL;
         memcpy(key, digest, sizeof digest);

@@ -1,6 +1,8 @@
 /* Keeps each node that takes instances in its tree, and one with GPUs in the packer too. */
 #include "scheduler/placement/fleet_internal.h"
 
+#include <stdcountof.h>
+
 enum {
     SIZE_BITS = 11, /* Machines of one type differ in the lower bits of their memory. */
     GAP_STEP_MILLIS = 125,
@@ -67,7 +69,7 @@ static void order_set(struct node_branch *b, const struct fleet_node *n)
                   {size_class(n->memory_bytes), 6 + SIZE_BITS},
                   {o->cpu_share < o->memory_share, 1}};
     b->order[0] = 0;
-    for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
+    for (size_t i = 0; i < countof(fields); i++) {
         b->order[0] = b->order[0] << fields[i].bits | fields[i].value;
     }
     b->order[1] = ~(uint64_t)(o->both_shares * 1024) << 32 | (uint32_t)o->cpu_millis;

@@ -1,6 +1,7 @@
 #include "scheduler/placement/gpu_mix.h"
 
 #include <math.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -165,7 +166,7 @@ static size_t samples_pick(struct weighed *all, size_t count, struct shape *out)
     }
     qsort(all, count, sizeof *all, heaviest_first);
     size_t picked = 0;
-    for (size_t round = 0; round < sizeof distances / sizeof distances[0]; round++) {
+    for (size_t round = 0; round < countof(distances); round++) {
         for (size_t i = 0; i < count && picked < GPU_MIX_SAMPLES_MAX; i++) {
             struct shape s = all[i].of->shape;
             float how_far;

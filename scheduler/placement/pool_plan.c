@@ -3,6 +3,7 @@
 #include "scheduler/placement/fleet_internal.h"
 #include "scheduler/placement/min_max.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 enum {
@@ -317,7 +318,7 @@ static int need_compare(const struct plan_need *a, const struct plan_need *b)
     const int64_t differences[] = {
         (a->pools != 0) - (b->pools != 0), b->size.gpu_millis - a->size.gpu_millis,
         b->size.cpu_millis - a->size.cpu_millis, b->size.memory_bytes - a->size.memory_bytes};
-    return first_difference(differences, sizeof differences / sizeof differences[0]);
+    return first_difference(differences, countof(differences));
 }
 
 /* The order in which machines are given up. Among equals, the newest comes first. */
@@ -325,7 +326,7 @@ static int node_compare(const struct plan_node *a, const struct plan_node *b)
 {
     const int64_t differences[] = {(int64_t)b->pool - (int64_t)a->pool, a->used - b->used,
                                    a->caches - b->caches, (int64_t)a->load - (int64_t)b->load};
-    return first_difference(differences, sizeof differences / sizeof differences[0]);
+    return first_difference(differences, countof(differences));
 }
 
 /* False: nothing is left. */

@@ -4,6 +4,7 @@
 #include "common/mem.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -35,7 +36,7 @@ struct status status_from_raft(int code)
         [RAFT_NOSPACE] = STATUS_IO,
         [RAFT_TOOMANY] = STATUS_LIMIT,
     };
-    if (code < 0 || (size_t)code >= sizeof codes / sizeof codes[0]) {
+    if (code < 0 || (size_t)code >= countof(codes)) {
         return status_of(STATUS_INTERNAL);
     }
     return status_of(codes[code]);

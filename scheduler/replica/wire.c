@@ -2,6 +2,7 @@
 
 #include "common/check.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 enum {
@@ -43,7 +44,7 @@ struct status wire_put_append(struct buffer *out, const struct raft_append_entri
     }
     TRY(buffer_reserve(out, bytes));
     TRY(put_head(out, WIRE_APPEND));
-    TRY(put_words(out, words, sizeof words / sizeof words[0]));
+    TRY(put_words(out, words, countof(words)));
     TRY(buffer_put_u32(out, count));
     for (unsigned i = first; i < first + count; i++) {
         TRY(buffer_put_u64(out, entries[i].term));
@@ -61,7 +62,7 @@ static struct status put_vote(struct buffer *out, const struct raft_request_vote
     uint64_t words[] = {v->term, v->candidate_id, v->last_log_index, v->last_log_term};
     unsigned flags = (v->disrupt_leader ? FLAG_DISRUPT : 0U) | (v->pre_vote ? FLAG_PRE_VOTE : 0U);
     TRY(put_head(out, WIRE_VOTE));
-    TRY(put_words(out, words, sizeof words / sizeof words[0]));
+    TRY(put_words(out, words, countof(words)));
     return buffer_put_u8(out, (uint8_t)flags);
 }
 
@@ -78,7 +79,7 @@ static struct status put_triple(struct buffer *out, enum wire_type type, uint64_
 {
     uint64_t words[] = {a, b, c};
     TRY(put_head(out, type));
-    return put_words(out, words, sizeof words / sizeof words[0]);
+    return put_words(out, words, countof(words));
 }
 
 struct status wire_put(struct buffer *out, const struct raft_message *message)
@@ -126,7 +127,7 @@ struct status wire_put_part(struct buffer *out, const struct wire_part *part)
     uint64_t words[] = {part->term,       part->last_index, part->last_term,
                         part->conf_index, part->total,      part->offset};
     TRY(put_head(out, WIRE_PART));
-    TRY(put_words(out, words, sizeof words / sizeof words[0]));
+    TRY(put_words(out, words, countof(words)));
     TRY(put_configuration(out, &part->conf));
     return buffer_put_blob(out, part->data);
 }
@@ -374,7 +375,7 @@ static struct status decode_body(struct reader *r, struct wire_message *m)
     default:
         break;
     }
-    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+    for (size_t i = 0; i < countof(words); i++) {
         words[i] = reader_u64(r);
     }
     switch (m->type) {

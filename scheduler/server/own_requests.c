@@ -8,6 +8,7 @@
 #include "scheduler/core/stats/usage_totals.h"
 #include "scheduler/server/member_reports.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -64,7 +65,7 @@ static void token_state(struct server *s, struct session *from, const struct mes
                             {"name", t->name, 0},
                             {"pool", t->pool, 0},
                             {"encrypted", s->seals != NULL ? "true" : "false", 2}};
-    send_row(s, from, m, fields, sizeof fields / sizeof fields[0]);
+    send_row(s, from, m, fields, countof(fields));
 }
 
 /* ---- Agents ---- */
@@ -102,7 +103,7 @@ static void node_state(struct server *s, struct session *from, const struct mess
                             {"encryption_why", n == NULL ? "" : n->encryption.why, 0},
                             {"plaintext", n == NULL ? "" : n->encryption.plaintext, 0},
                             {"clone", is_clone(s, from) ? "true" : "false", 2}};
-    send_row(s, from, m, fields, sizeof fields / sizeof fields[0]);
+    send_row(s, from, m, fields, countof(fields));
 }
 
 static bool refuse_clone(struct server *s, struct session *from, const struct message *m)
@@ -275,7 +276,7 @@ bool own_requests_take(struct server *s, struct session *from, const struct mess
         return false;
     }
     const char *name = m->type == MESSAGE_QUERY ? m->query.what : m->admin.action;
-    for (const struct own_row *r = rows; r < rows + sizeof rows / sizeof rows[0]; r++) {
+    for (const struct own_row *r = rows; r < rows + countof(rows); r++) {
         if (r->role != from->who.role || r->type != m->type || strcmp(r->name, name) != 0) {
             continue;
         }

@@ -6,6 +6,7 @@
 
 #include <cjose/cjose.h>
 #include <jansson.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -66,7 +67,7 @@ static const struct algorithm {
 
 static const struct algorithm *algorithm_find(const char *name)
 {
-    for (size_t i = 0; i < sizeof algorithms / sizeof algorithms[0]; i++) {
+    for (size_t i = 0; i < countof(algorithms); i++) {
         if (strcmp(algorithms[i].name, name) == 0) {
             return &algorithms[i];
         }
@@ -385,7 +386,7 @@ static struct status strength_take(const json_t *claims, const struct sso_option
     const char *claim = sso_option_get(o, SSO_STRENGTH_CLAIM),
                *strong = sso_option_get(o, SSO_STRONG);
     strength_append(claims, claim, out);
-    for (size_t i = 0; i < sizeof usual / sizeof usual[0]; i++) {
+    for (size_t i = 0; i < countof(usual); i++) {
         if (strcmp(usual[i], claim) != 0) {
             strength_append(claims, usual[i], out);
         }

@@ -5,6 +5,7 @@
 #include "scheduler/backup/curl_lib.h"
 
 #include <jansson.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
@@ -180,7 +181,7 @@ static bool is_usable(const char *url, const char *issuer)
 static struct status endpoints_check(const json_t *document, const char *issuer, struct errmsg *msg)
 {
     static const char *const keys[] = {"authorization_endpoint", "token_endpoint", "jwks_uri"};
-    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
+    for (size_t i = 0; i < countof(keys); i++) {
         if (!is_usable(text_of(document, keys[i]), issuer)) {
             return status_fail(msg, STATUS_UNAVAILABLE,
                                "the identity provider's %s is missing or not an https URL",
@@ -235,7 +236,7 @@ static struct status scopes_put(const struct idp *p, const json_t *document, str
                         scopes);
     }
     TRY(buffer_printf(to, "&scope=openid"));
-    for (size_t i = 0; i < sizeof usual / sizeof usual[0]; i++) {
+    for (size_t i = 0; i < countof(usual); i++) {
         TRY(lists(document, "scopes_supported", usual[i]) ? escaped_put(to, "%20", usual[i])
                                                           : status_ok());
     }

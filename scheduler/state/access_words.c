@@ -2,6 +2,7 @@
 #include "common/nearest.h"
 #include "scheduler/state/access_internal.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -84,7 +85,7 @@ static const struct access_role built_in[] = {
 
 const struct access_role *access_role_built_in(size_t i)
 {
-    return i < sizeof built_in / sizeof built_in[0] ? &built_in[i] : NULL;
+    return i < countof(built_in) ? &built_in[i] : NULL;
 }
 
 bool access_role_is_reader(const struct access_role *r)

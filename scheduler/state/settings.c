@@ -23,6 +23,7 @@
 #include "scheduler/state/values/port_table.h"
 
 #include <arpa/inet.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -418,7 +419,7 @@ static const struct {
     {VULN_SCAN_SETTING, vuln_time_check, UNIT_DURATION, "24h"},
     {HOLD_SETTING, reason_check, UNIT_COUNT, ""},
 };
-enum { SETTINGS = sizeof settings / sizeof settings[0] };
+enum { SETTINGS = countof(settings) };
 
 /* Is the key that of the row, with any name for NAME? Names may have dots. */
 static bool matches(const char *row, const char *key)
@@ -550,7 +551,7 @@ bool setting_logs_subject(const char *key, struct name *space)
 bool setting_guards_retention(const char *key)
 {
     static const char *const groups[] = {"access.", "audit.", "backup.", "retention.", "seal."};
-    for (size_t i = 0; i < sizeof groups / sizeof groups[0]; i++) {
+    for (size_t i = 0; i < countof(groups); i++) {
         if (strncmp(key, groups[i], strlen(groups[i])) == 0) {
             return true;
         }
@@ -589,7 +590,7 @@ static bool is_plain(enum unit unit, const char *value)
     static const char *const units[] = {"", "ms", "s", "m", "h", "/s", "/m", "/h"};
     const char *rest = value + strspn(value, unit == UNIT_RATE ? "0123456789." : "0123456789");
     bool known = false;
-    for (size_t i = 0; i < sizeof units / sizeof units[0]; i++) {
+    for (size_t i = 0; i < countof(units); i++) {
         known = known || strcmp(rest, units[i]) == 0;
     }
     return known && (unit != UNIT_DURATION || rest[0] != '\0');

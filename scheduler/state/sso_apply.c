@@ -12,6 +12,7 @@
 #include "scheduler/state/personal_tokens.h"
 #include "scheduler/state/sso.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -153,7 +154,7 @@ static bool same_identities(const struct sso_options *a, const struct sso_option
 {
     static const enum sso_option deciding[] = {SSO_ISSUER, SSO_CLIENT, SSO_CA, SSO_NAME_CLAIM,
                                                SSO_GROUPS_CLAIM};
-    for (size_t i = 0; i < sizeof deciding / sizeof deciding[0]; i++) {
+    for (size_t i = 0; i < countof(deciding); i++) {
         if (strcmp(sso_option_get(a, deciding[i]), sso_option_get(b, deciding[i])) != 0) {
             return false;
         }

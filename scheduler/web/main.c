@@ -17,6 +17,7 @@
 #include <openssl/crypto.h>
 #include <popt.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -262,7 +263,7 @@ int main(int argc, const char **argv)
     (void)poptFreeContext(context);
     char *const texts[] = {o.config,   o.token_file, o.name,     o.data, o.config_out,
                            o.contexts, o.context,    o.function, o.paths};
-    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+    for (size_t i = 0; i < countof(texts); i++) {
         free(texts[i]);
     }
     return code;

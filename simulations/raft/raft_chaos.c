@@ -9,6 +9,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
@@ -611,7 +612,7 @@ int raft_chaos_fork(const struct raft_chaos_options *options, struct raft_chaos_
     CHECK(pid >= 0);
     if (pid == 0) {
         static const int deadly[] = {SIGSEGV, SIGABRT, SIGBUS, SIGFPE, SIGILL};
-        for (size_t i = 0; i < sizeof deadly / sizeof deadly[0]; i++) {
+        for (size_t i = 0; i < countof(deadly); i++) {
             (void)signal(deadly[i], SIG_DFL); /* a test program has handlers of its own */
         }
         int verdict = raft_chaos_run(options, out);

@@ -2,6 +2,7 @@
 #include "simulations/raft/raft_chaos_internal.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -250,7 +251,7 @@ void chaos_fault(struct chaos *c)
         {CHAOS_FULL, 5, fault_full},        {CHAOS_FULL, 12, heal_full},
         {CHAOS_ROT, 15, fault_rot},         {CHAOS_CLOSED, 15, fault_reset},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         if (chaos_does(c, rows[i].fault) && chaos_chance(c, rows[i].percent)) {
             rows[i].make(c);
         }

@@ -3,6 +3,7 @@
 #include "common/arena.h"
 
 #include <math.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -90,7 +91,7 @@ static struct status pool_set(struct model_pools *p, const struct workload_pool 
         number(p, "cpu", k->node.cpu, "m"),
         number(p, "memory", k->node.memory, "Mi"),
         number(p, "gpus", k->node.gpus, "")};
-    return admin(p, "pool.set", pool, args, sizeof args / sizeof args[0]);
+    return admin(p, "pool.set", pool, args, countof(args));
 }
 
 /* ---- Orders ---- */

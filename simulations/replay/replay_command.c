@@ -10,6 +10,7 @@
 #include <inttypes.h>
 #include <limits.h>
 #include <popt.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -207,7 +208,7 @@ static struct status input_read(struct command_line *c, const char *path, struct
         return status_ok();
     }
     const char *slash = strrchr(counts, '/');
-    for (size_t i = 0; i < sizeof companions / sizeof companions[0]; i++) {
+    for (size_t i = 0; i < countof(companions); i++) {
         (void)snprintf(other, sizeof other, "%.*s%s", slash == NULL ? 0 : (int)(slash + 1 - counts),
                        counts, companions[i]);
         if (access(other, F_OK) == 0) {
@@ -384,7 +385,7 @@ static struct status outputs_write(const struct command_line *c, struct errmsg *
     char note[NOTE_BYTES];
     note_write(c, note);
     (void)printf("%s: %s\n", c->files[0], note);
-    for (size_t i = 0; i < sizeof outputs / sizeof outputs[0]; i++) {
+    for (size_t i = 0; i < countof(outputs); i++) {
         if (outputs[i].printed) {
             struct sheet sheet = {};
             outputs[i].fill(&all, &sheet);

@@ -4,6 +4,7 @@
 
 #include <ctype.h>
 #include <math.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
@@ -343,7 +344,7 @@ static char separator_after_word(const char *line)
 
 static bool is_column(const char *text, size_t size)
 {
-    for (size_t i = 0; i < sizeof formats / sizeof formats[0]; i++) {
+    for (size_t i = 0; i < countof(formats); i++) {
         for (const char *const *column = formats[i].columns; *column != NULL; column++) {
             if (strlen(*column) == size && strncasecmp(text, *column, size) == 0) {
                 return true;
@@ -382,7 +383,7 @@ static struct status header_read(struct trace *t, struct errmsg *msg)
     }
     TRY(cells_split(t, msg));
     t->columns_count = t->cells_count;
-    for (size_t i = 0; i < sizeof formats / sizeof formats[0]; i++) {
+    for (size_t i = 0; i < countof(formats); i++) {
         if (columns_find(t, &formats[i])) {
             t->format = &formats[i];
             return status_ok();

@@ -2,6 +2,8 @@
 
 #include <math.h>
 
+#include <stdcountof.h>
+
 /* A call that is open at the end counts neither way, unless no call of its function has ended. */
 static double done_percent(const struct tally *t)
 {
@@ -37,7 +39,7 @@ enum wants_verdict wants_check(const struct workload_function *f, const struct r
         {"want_p99", AT_MOST, k->want_p99, wait_ms(t, t->wait_p99_us)},
     };
     bool any_set = false, any_missed = false;
-    for (const struct want *x = wants; x < wants + sizeof wants / sizeof wants[0]; x++) {
+    for (const struct want *x = wants; x < wants + countof(wants); x++) {
         const bool missed = x->kind == AT_LEAST ? x->value < x->bound : x->value > x->bound;
         any_set = any_set || (x->kind == AT_LEAST ? x->bound > 0 : isfinite(x->bound));
         any_missed = any_missed || missed;

@@ -8,6 +8,7 @@
 #include "scheduler/placement/fleet.h"
 #include "tests/bench/bench_draw.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 
 enum { FUNCTIONS = 1000, HOLDS_A_NODE_MAX = 256, STEPS = 50000, RARE_ONE_IN = 100 };
@@ -220,7 +221,7 @@ static void pending_run(size_t nodes)
 int main(void)
 {
     printf("%-34s %22s %22s\n", "microseconds p50 / p99, and looks", "1,000 nodes", "10,000 nodes");
-    for (size_t i = 0; i < sizeof scenes / sizeof scenes[0]; i++) {
+    for (size_t i = 0; i < countof(scenes); i++) {
         printf("%-34s", scenes[i].name);
         scene_run(&scenes[i], 1000);
         scene_run(&scenes[i], 10000);

@@ -14,6 +14,7 @@
 #include "proto/version.h"
 #include "scheduler/core/core.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -786,7 +787,7 @@ static const struct part {
 static bool parts_run(const char *only, size_t nodes)
 {
     bool found = false;
-    for (size_t k = 0; k < sizeof parts / sizeof parts[0]; k++) {
+    for (size_t k = 0; k < countof(parts); k++) {
         if (only == NULL ? parts[k].run != part_full : strcmp(only, parts[k].name) == 0) {
             parts[k].run(nodes);
             found = true;

@@ -15,6 +15,7 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdbool.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -114,7 +115,7 @@ static void put_request(struct connection *c, struct stream *s, uint64_t now)
                                              {"content-type", "application/grpc"},
                                              {"te", "trailers"}};
     uint8_t block[512], body[BYTES_MAX + 128], *end = block;
-    for (size_t i = 0; i < sizeof headers / sizeof headers[0]; i++) {
+    for (size_t i = 0; i < countof(headers); i++) {
         end = put_header(end, headers[i][0], headers[i][1]);
     }
     size_t block_size = (size_t)(end - block);

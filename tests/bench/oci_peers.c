@@ -4,6 +4,7 @@
 
 #include <fcntl.h>
 #include <ftw.h>
+#include <stdcountof.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -69,7 +70,7 @@ static void links_make(const struct oci_peers *p)
     char path[OCI_TEXT_BYTES + 32];
     (void)snprintf(path, sizeof path, "%s/rootfs/usr", p->folder);
     cell_once_must(mkdir(path, 0755) == 0, path);
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         char to[32];
         (void)snprintf(to, sizeof to, "usr/%s", names[i]);
         (void)snprintf(path, sizeof path, "%s/rootfs/%s", p->folder, names[i]);
@@ -86,7 +87,7 @@ void oci_peers_open(struct oci_peers *p, const char *guest)
     (void)snprintf(p->folder, sizeof p->folder, "/tmp/skep-oci-XXXXXX");
     cell_once_must(mkdtemp(p->folder) != NULL && chmod(p->folder, 0755) == 0, p->folder);
     (void)snprintf(p->state, sizeof p->state, "%.100s/state", p->folder);
-    for (size_t i = 0; i < sizeof folders / sizeof folders[0]; i++) {
+    for (size_t i = 0; i < countof(folders); i++) {
         (void)snprintf(path, sizeof path, "%s/%s", p->folder, folders[i]);
         cell_once_must(mkdir(path, 0755) == 0, path);
     }

@@ -14,6 +14,7 @@
 #include "tests/bench/bench_draw.h"
 #include "tests/bench/openb.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -335,7 +336,7 @@ static void latency_at(const struct options *o, const struct openb *trace, size_
         }
     }
     struct bench_times *all[] = {&c->choose, &c->take, &c->give};
-    for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {
+    for (size_t i = 0; i < countof(all); i++) {
         printf(" %6.1f /%5.1f", bench_times_us(all[i], 50), bench_times_us(all[i], 99));
     }
     printf("\n");
@@ -359,7 +360,7 @@ static bool options_read(struct options *o, int argc, char **argv)
     static const char *const nine[] = {"default",    "gpushare40", "gpushare100",
                                        "multigpu20", "multigpu40", "gpuspec10",
                                        "gpuspec25",  "cpu050",     "cpu200"};
-    *o = (struct options){.runs = 10, .traces = nine, .traces_count = sizeof nine / sizeof nine[0]};
+    *o = (struct options){.runs = 10, .traces = nine, .traces_count = countof(nine)};
     int at = 2;
     for (; at < argc && argv[at][0] == '-'; at++) {
         if (strcmp(argv[at], "--runs") == 0 && at + 1 < argc) {

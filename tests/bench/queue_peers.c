@@ -19,6 +19,7 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <pthread.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -356,7 +357,7 @@ int main(int argc, char **argv)
         const char *name;
         const struct queue *queue;
     } queues[] = {{"redis", &redis}, {"beanstalkd", &beanstalkd}, {"rabbitmq", queue_rabbitmq()}};
-    for (size_t i = 0; argc == 7 && i < sizeof queues / sizeof queues[0]; i++) {
+    for (size_t i = 0; argc == 7 && i < countof(queues); i++) {
         queue = strcmp(queues[i].name, argv[1]) == 0 ? queues[i].queue : queue;
     }
     int clients_count = argc == 7 ? (int)strtol(argv[3], NULL, 10) : 0;

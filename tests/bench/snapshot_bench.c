@@ -11,6 +11,7 @@
  * runtime is not installed are left out. */
 #include "tests/lib/snapshot_world.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -233,7 +234,7 @@ int main(int argc, char **argv)
         (void)printf("SKIP bench: namespaces and ptrace need root\n");
         return 77;
     }
-    for (size_t i = 0; i < sizeof programs / sizeof programs[0]; i++) {
+    for (size_t i = 0; i < countof(programs); i++) {
         if (access(programs[i].args[0], X_OK) == 0) {
             measure(&programs[i], (int)rounds, (int)instances);
         }

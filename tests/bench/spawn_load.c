@@ -17,6 +17,7 @@
 #include <getopt.h>
 #include <inttypes.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
@@ -90,7 +91,7 @@ static void print(const struct tool *tool, const struct load_totals *t)
         {"changed", t->changed},   {"other_id", t->other_id},
         {"open", t->open},
     };
-    for (size_t i = 0; i < sizeof counts / sizeof counts[0]; i++) {
+    for (size_t i = 0; i < countof(counts); i++) {
         (void)printf("%s %" PRIu64 " count\n", counts[i].name, counts[i].value);
     }
     (void)printf("client_cpu %.1f us/request\n",

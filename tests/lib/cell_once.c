@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -270,7 +271,7 @@ void cell_once_close(struct cell_once *c)
         (void)close(c->channel_fd);
     }
     cleanup_close(&c->spec_fd);
-    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+    for (size_t i = 0; i < countof(files); i++) {
         char path[sizeof c->folder + 16];
         (void)snprintf(path, sizeof path, "%s/%s", c->folder, files[i]);
         (void)unlink(path);

@@ -3,6 +3,7 @@
 #include "common/check.h"
 
 #include <stdbool.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -10,7 +11,7 @@ void fuzz_folder_make(char out[FUZZ_FOLDER_BYTES])
 {
     static const char *const places[] = {"/dev/shm", "/tmp"};
     bool made = false;
-    for (size_t i = 0; i < sizeof places / sizeof places[0] && !made; i++) {
+    for (size_t i = 0; i < countof(places) && !made; i++) {
         (void)snprintf(out, FUZZ_FOLDER_BYTES, "%s/skep-fuzz.XXXXXX", places[i]);
         made = mkdtemp(out) != NULL;
     }

@@ -5,6 +5,7 @@
 #include <mntent.h>
 #include <sched.h>
 #include <stdbool.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mount.h>
@@ -27,7 +28,7 @@ static inline bool mounts_isolate(void)
         }
         detached = false;
         for (const struct mntent *m = getmntent(table); m != NULL; m = getmntent(table)) {
-            for (size_t i = 0; i < sizeof scratch / sizeof scratch[0]; i++) {
+            for (size_t i = 0; i < countof(scratch); i++) {
                 if (strstr(m->mnt_dir, scratch[i]) != NULL &&
                     umount2(m->mnt_dir, MNT_DETACH | UMOUNT_NOFOLLOW) == 0) {
                     detached = true;

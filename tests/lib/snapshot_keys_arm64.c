@@ -7,6 +7,7 @@
 
 #include <elf.h>
 #include <poll.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <sys/ioctl.h>
 #include <sys/prctl.h>
@@ -29,7 +30,7 @@ bool snapshot_keys_divert(int socket_fd)
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_USER_NOTIF),
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
     };
-    const struct sock_fprog program = {.len = sizeof code / sizeof code[0], .filter = code};
+    const struct sock_fprog program = {.len = countof(code), .filter = code};
     /* The second flag keeps the request pending when the tracer interrupts its thread. */
     const unsigned long flags =
         SECCOMP_FILTER_FLAG_NEW_LISTENER | SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV;

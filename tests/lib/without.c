@@ -14,6 +14,7 @@
 #include <linux/netlink.h>
 #include <linux/seccomp.h>
 #include <sched.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
@@ -38,7 +39,7 @@ static int without_landlock(void)
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | ENOSYS),
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
     };
-    return filter(code, sizeof code / sizeof code[0]);
+    return filter(code, countof(code));
 }
 
 /* test: BPF_JSET for flags, or BPF_JEQ. */
@@ -53,7 +54,7 @@ static int refuse(unsigned call, unsigned argument, unsigned test, unsigned valu
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | error),
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
     };
-    return filter(code, sizeof code / sizeof code[0]);
+    return filter(code, countof(code));
 }
 
 static int without_killable(void)
@@ -93,7 +94,7 @@ static int without_erofs(void)
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | ENODEV),
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
     };
-    return filter(code, sizeof code / sizeof code[0]);
+    return filter(code, countof(code));
 }
 
 static int without_userns(void)
@@ -123,10 +124,10 @@ int main(int argc, char **argv)
     int at = 1;
     for (; at < argc && strcmp(argv[at], "--") != 0; at++) {
         size_t i = 0;
-        while (i < sizeof things / sizeof things[0] && strcmp(things[i].name, argv[at]) != 0) {
+        while (i < countof(things) && strcmp(things[i].name, argv[at]) != 0) {
             i++;
         }
-        if (i == sizeof things / sizeof things[0] || things[i].run() != 0) {
+        if (i == countof(things) || things[i].run() != 0) {
             (void)fprintf(stderr, "without: %s: %s\n", argv[at], strerror(errno));
             return 125;
         }

@@ -11,6 +11,7 @@
 
 #include <inttypes.h>
 #include <jansson.h>
+#include <stdcountof.h>
 #include <string.h>
 
 enum field_kind {
@@ -111,7 +112,7 @@ static const struct field fields[] = {
     TEXT_FIELD(runsc, false),
     TEXT_FIELD(platform, false),
 };
-enum { FIELDS_COUNT = sizeof fields / sizeof fields[0] };
+enum { FIELDS_COUNT = countof(fields) };
 
 static char *text_of(const struct cell_spec *spec, const struct field *f)
 {
@@ -391,8 +392,8 @@ static struct status texts_decode(const struct field *f, const json_t *value, ch
 static struct status step_decode(const json_t *value, struct cell_step *out, struct errmsg *msg)
 {
     uint16_t *const numbers[] = {&out->kind, &out->mode, &out->user, &out->group};
-    bool good = json_array_size(value) == sizeof numbers / sizeof numbers[0];
-    for (size_t i = 0; good && i < sizeof numbers / sizeof numbers[0]; i++) {
+    bool good = json_array_size(value) == countof(numbers);
+    for (size_t i = 0; good && i < countof(numbers); i++) {
         const json_t *number = json_array_get(value, i);
         *numbers[i] = (uint16_t)json_integer_value(number);
         good = json_is_integer(number) && *numbers[i] == json_integer_value(number);

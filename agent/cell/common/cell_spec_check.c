@@ -3,6 +3,7 @@
 #include "agent/cell/common/id_range.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <string.h>
 
 /* True for a path without empty, "." and ".." components; the first byte is the caller's to judge.
@@ -46,7 +47,7 @@ static struct status mounts_check(const struct cell_spec *spec, struct errmsg *m
             return status_fail(msg, STATUS_INVALID, "mounts[%zu].target: not a plain path: %.128s",
                                i, m->target);
         }
-        for (size_t k = 0; k < sizeof reserved / sizeof reserved[0]; k++) {
+        for (size_t k = 0; k < countof(reserved); k++) {
             if (path_is_under(m->target, reserved[k])) {
                 return status_fail(msg, STATUS_INVALID,
                                    "mounts[%zu].target: %s is reserved by the cell", i,
@@ -100,7 +101,7 @@ static struct status devices_check(const struct cell_spec *spec, struct errmsg *
                                "devices[%zu].target: not a plain path below /dev: %.128s", i,
                                d->target);
         }
-        for (size_t k = 0; k < sizeof reserved / sizeof reserved[0]; k++) {
+        for (size_t k = 0; k < countof(reserved); k++) {
             if (path_is_under(d->target + sizeof dev - 1, reserved[k])) {
                 return status_fail(msg, STATUS_INVALID,
                                    "devices[%zu].target: %.128s is reserved by the cell", i,

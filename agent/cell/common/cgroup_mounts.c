@@ -8,6 +8,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/xattr.h>
@@ -139,7 +140,7 @@ bool cgroup_is_handed_over(const char *group, const char *text)
 {
     static const char *const names[] = {"trusted.delegate", "user.delegate"};
     bool handed_over = false;
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         char value = 0;
         handed_over = handed_over || (getxattr(group, names[i], &value, 1) == 1 && value == '1');
     }
@@ -223,7 +224,7 @@ void cgroup_mounts_drop(struct cgroup_mounts *mounts, wall_set walls_not_needed)
         {CGROUP_PIDS, WALL_BIT(CGROUP_PIDS)},
         {CGROUP_IO, WALL_BIT(CGROUP_IO)},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         if ((walls_not_needed & rows[i].wall) != 0) {
             mounts->of[rows[i].controller].path[0] = '\0';
             mounts->dropped |= 1U << rows[i].controller;

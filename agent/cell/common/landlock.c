@@ -5,6 +5,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -102,7 +103,7 @@ static int allow_programs(int ruleset, uint64_t known)
     int error = 0;
     for (const struct dirent *e = readdir(dir); e != NULL && error == 0; e = readdir(dir)) {
         bool skipped = false;
-        for (size_t i = 0; i < sizeof without / sizeof without[0] && !skipped; i++) {
+        for (size_t i = 0; i < countof(without) && !skipped; i++) {
             skipped = strcmp(e->d_name, without[i]) == 0;
         }
         if (skipped) {
@@ -164,7 +165,7 @@ int landlock_guest_open(int *out)
         return errno;
     }
     int error = allow_programs(ruleset, known);
-    for (size_t i = 0; i < sizeof rules / sizeof rules[0] && error == 0; i++) {
+    for (size_t i = 0; i < countof(rules) && error == 0; i++) {
         error = allow_path(ruleset, rules[i].path, rules[i].rights & known);
     }
     struct stat tmp; /* The root of a build step may lack it. */

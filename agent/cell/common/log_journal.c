@@ -7,6 +7,7 @@
 #include <inttypes.h>
 #include <limits.h>
 #include <poll.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -60,7 +61,7 @@ static bool line_send(struct log_journal *j, const char *fields, struct bytes li
     const struct msghdr m = {.msg_name = &journal,
                              .msg_namelen = sizeof journal,
                              .msg_iov = parts,
-                             .msg_iovlen = sizeof parts / sizeof parts[0]};
+                             .msg_iovlen = countof(parts)};
     if (sendmsg(j->fd, &m, MSG_NOSIGNAL) < 0) {
         j->paid_us = errno == EAGAIN ? j->paid_us : now_us + BURST_US + ABSENT_US;
         return false;

@@ -6,6 +6,7 @@
 #include "common/mem.h"
 #include "common/text_file.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 enum {
@@ -223,8 +224,7 @@ static struct status value_fill(struct logmask_value *v, struct bytes value, uin
     for (size_t before = 0; before < 3; before++) {
         TRY(sought_add(v, base64_of(text, before, 0, room), true));
     }
-    for (size_t i = 0; i < sizeof widths / sizeof widths[0] && value.size * 4 / 3 > widths[i];
-         i++) {
+    for (size_t i = 0; i < countof(widths) && value.size * 4 / 3 > widths[i]; i++) {
         TRY(sought_add(v, base64_of(value, 0, widths[i], room), true));
     }
     TRY(variables_fill(v, value, room));

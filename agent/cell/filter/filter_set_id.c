@@ -10,6 +10,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <sys/stat.h>
 
 /* mkdir is missing because the kernel ignores both bits in its mode. */
@@ -33,7 +34,7 @@ static struct status bit_rules(struct filter_rules *r, mode_t bit)
     TRY(filter_rule_if(r, SCMP_ACT_NOTIFY, "chmod", has(1, bit)));
     TRY(filter_rule_if(r, SCMP_ACT_NOTIFY, "fchmod", has(1, bit)));
     TRY(filter_rule_if(r, SCMP_ACT_NOTIFY, "fchmodat", has(2, bit)));
-    for (size_t i = 0; i < sizeof calls / sizeof calls[0]; i++) {
+    for (size_t i = 0; i < countof(calls); i++) {
         const unsigned mode = calls[i].mode;
         if (calls[i].opens) {
             const struct scmp_arg_cmp named[] = {has(mode - 1, O_CREAT), has(mode, bit)};
@@ -52,7 +53,7 @@ static struct status set_id_rules(struct filter_rules *r)
     static const char *const attributes[] = {"setxattr", "lsetxattr", "fsetxattr"};
     TRY(bit_rules(r, S_ISUID));
     TRY(bit_rules(r, S_ISGID));
-    for (size_t i = 0; i < sizeof attributes / sizeof attributes[0]; i++) {
+    for (size_t i = 0; i < countof(attributes); i++) {
         TRY(filter_rule(r, SCMP_ACT_NOTIFY, attributes[i], 0, NULL));
     }
     /* Programs fall back to the calls above. The mode of openat2 is behind a pointer. */

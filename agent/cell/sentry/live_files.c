@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <sys/inotify.h>
 #include <sys/signalfd.h>
@@ -166,7 +167,7 @@ bool live_files_serve_until(struct live_files *l, struct made *m, int fd)
         struct pollfd polls[] = {{.fd = fd, .events = POLLIN},
                                  {.fd = l->signal_fd, .events = POLLIN},
                                  {.fd = l->watch_fd, .events = POLLIN}};
-        if (poll(polls, sizeof polls / sizeof polls[0], wait_ms) < 0 && errno != EINTR) {
+        if (poll(polls, countof(polls), wait_ms) < 0 && errno != EINTR) {
             return false;
         }
         if (polls[1].revents != 0) {

@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <sched.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/syscall.h>
@@ -194,7 +195,7 @@ static void make_meminfo(struct text *t, struct made *cell)
         {"CommitLimit:", m.total_bytes},
         {"Committed_AS:", m.of.held_bytes},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         put(t, "%-16s%8" PRIu64 " kB\n", rows[i].name, rows[i].bytes / 1024);
     }
     put(t, "HugePages_Total:       0\nHugePages_Free:        0\nHugepagesize:       2048 kB\n");
@@ -230,7 +231,7 @@ static void put_processor_line(struct text *t, const char *line, size_t size, ui
         {"processor", cpu},  {"physical id", 0}, {"siblings", cpus},      {"core id", cpu},
         {"cpu cores", cpus}, {"apicid", cpu},    {"initial apicid", cpu},
     };
-    for (size_t i = 0; i < sizeof ours / sizeof ours[0]; i++) {
+    for (size_t i = 0; i < countof(ours); i++) {
         size_t name = strlen(ours[i].name);
         if (strncmp(line, ours[i].name, name) == 0 && (line[name] == '\t' || line[name] == ' ')) {
             put(t, "%.*s: %u\n", (int)strcspn(line, ":"), line, ours[i].value);

@@ -3,6 +3,7 @@
 #include "agent/check/program/check_program.h"
 
 #include <dlfcn.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -36,7 +37,7 @@ static const char *fix_of(int code)
         DRIVER_FIXES(FIX_ROW)
 #undef FIX_ROW
     };
-    for (size_t i = 0; i < sizeof fixes / sizeof fixes[0]; i++) {
+    for (size_t i = 0; i < countof(fixes); i++) {
         if (fixes[i].code == code) {
             return fixes[i].text;
         }

@@ -7,6 +7,7 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -363,7 +364,7 @@ static struct status step_run(struct steps *s, const char *name, size_t size, st
     } all[] = {{"init", step_init},     {"uuid", step_uuid},        {"kernel", step_kernel},
                {"pinned", step_pinned}, {"managed", step_managed},  {"peer", step_peer},
                {"ipc", step_ipc},       {"restored", step_restored}};
-    for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {
+    for (size_t i = 0; i < countof(all); i++) {
         if (strlen(all[i].name) == size && memcmp(all[i].name, name, size) == 0) {
             return all[i].run(s, msg);
         }

@@ -5,6 +5,7 @@
 
 #include <dlfcn.h>
 #include <pthread.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -27,7 +28,7 @@ struct status cuda_open(struct cuda *c, const char *path, struct errmsg *msg)
         const char *why = dlerror();
         return status_fail(msg, STATUS_UNSUPPORTED, "%s", why != NULL ? why : "cannot be loaded");
     }
-    for (size_t i = 0; i < sizeof symbols / sizeof symbols[0]; i++) {
+    for (size_t i = 0; i < countof(symbols); i++) {
         void *found = dlsym(c->library, symbols[i].name);
         if (found == NULL) {
             cuda_close(c);

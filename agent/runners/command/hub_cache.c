@@ -10,6 +10,7 @@
 #include <fnmatch.h>
 #include <fts.h>
 #include <limits.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -104,7 +105,7 @@ static bool image_cache_find(char out[PATH_MAX])
         {"HOME", "/.cache/huggingface/hub"},
     };
     char path[PATH_MAX] = "";
-    for (size_t i = 0; i < sizeof places / sizeof places[0] && path[0] == '\0'; i++) {
+    for (size_t i = 0; i < countof(places) && path[0] == '\0'; i++) {
         const char *value = getenv(places[i].variable);
         if (value != NULL && value[0] != '\0') {
             (void)snprintf(path, sizeof path, "%s%s", value, places[i].below);

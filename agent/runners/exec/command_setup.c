@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <grp.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -23,7 +24,7 @@ static const struct list {
     {"PYTHONPATH", NULL},
     {"LD_LIBRARY_PATH", NULL},
 };
-enum { LISTS = sizeof lists / sizeof lists[0] };
+enum { LISTS = countof(lists) };
 
 /* Puts the command's value into the runner's list. */
 static void list_merge(const struct list *l, const char *runners)

@@ -9,6 +9,7 @@
 
 #include <inttypes.h>
 #include <jansson.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -367,7 +368,7 @@ static bool path_split(char *text, struct path *out)
 
 static bool route_find(const char *method, const struct path *p, enum api_route *out)
 {
-    for (enum api_route route = 0; route < sizeof route_rows / sizeof route_rows[0]; route++) {
+    for (enum api_route route = 0; route < countof(route_rows); route++) {
         const struct route_row *row = &route_rows[route];
         if (strcmp(row->method, method) == 0 && strcmp(row->collection, p->collection) == 0 &&
             (row->leaf == NULL || p->leaf == NULL ? row->leaf == p->leaf

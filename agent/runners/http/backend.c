@@ -11,6 +11,7 @@
 #include <poll.h>
 #include <signal.h>
 #include <spawn.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -286,7 +287,7 @@ static int port_probe(struct backend *b, uint16_t port)
         loopback_address(port, true),
     };
     (void)snprintf(all[0].local.sun_path, sizeof all[0].local.sun_path, "%s", b->socket_path);
-    for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {
+    for (size_t i = 0; i < countof(all); i++) {
         AUTO_CLOSE int fd = connect_to(&all[i]);
         if (fd >= 0 && is_connected(fd, &all[i])) {
             b->address = all[i];

@@ -12,6 +12,7 @@
 #include <limits.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
@@ -204,7 +205,7 @@ static void serve(struct call_proxy *p, const sigset_t *unblocked)
                                 .events = p->waiting != NULL ? POLLIN | POLLOUT : POLLIN},
                                {.fd = p->api.epoll_fd, .events = POLLIN}};
         const struct timespec wait = {wait_ms / 1000, (long)(wait_ms % 1000) * 1000000};
-        (void)ppoll(fds, sizeof fds / sizeof fds[0], wait_ms < 0 ? NULL : &wait, unblocked);
+        (void)ppoll(fds, countof(fds), wait_ms < 0 ? NULL : &wait, unblocked);
         api_socket_time(&p->api, clock_now_ms(clock_real()));
         if ((fds[1].revents & ~POLLOUT) != 0) {
             (void)runner_read(p);

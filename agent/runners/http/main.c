@@ -34,6 +34,7 @@
 #include <errno.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -179,7 +180,7 @@ static bool aside_wait(struct runner *r, int fd, int wait_ms)
     struct pollfd fds[] = {{.fd = fd, .events = POLLIN},
                            {.fd = awaits_answers ? RUNNER_FD : -1, .events = POLLIN},
                            {.fd = r->relays.epoll_fd, .events = POLLIN}};
-    (void)poll(fds, sizeof fds / sizeof fds[0], sooner(wait_ms, r->api_wait_ms));
+    (void)poll(fds, countof(fds), sooner(wait_ms, r->api_wait_ms));
     (void)events_take(r, 0);
     if (fds[1].revents != 0) {
         receive(r);
@@ -480,7 +481,7 @@ static void on_probe_wait(void *data, int fd, int ms)
     struct runner *r = data;
     struct pollfd fds[] = {{.fd = fd, .events = POLLIN},
                            {.fd = r->relays.epoll_fd, .events = POLLIN}};
-    (void)poll(fds, sizeof fds / sizeof fds[0], wait_limit_ms(r, ms));
+    (void)poll(fds, countof(fds), wait_limit_ms(r, ms));
     turn(r, 0);
 }
 

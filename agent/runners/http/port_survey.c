@@ -1,6 +1,7 @@
 #include "agent/runners/http/port_survey.h"
 
 #include <netinet/tcp.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -64,7 +65,7 @@ static enum rank rank_of(const struct socket_row *row)
     /* SSH, databases, and the debuggers of Go, Java, Python, Chrome and Node.js */
     static const uint16_t not_http[] = {22,   3306, 5432, 6379, 11211, 27017,
                                         2345, 5005, 5678, 9222, 9229};
-    for (size_t i = 0; i < sizeof not_http / sizeof not_http[0]; i++) {
+    for (size_t i = 0; i < countof(not_http); i++) {
         if (row->port == not_http[i]) {
             return RANK_NOT_HTTP;
         }

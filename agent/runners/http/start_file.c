@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <limits.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -38,7 +39,7 @@ static bool variables_write(const char *path)
     if (file == NULL) {
         return false;
     }
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         const char *value = getenv(names[i]);
         if (value != NULL) {
             (void)fprintf(file, "%s=%s%c", names[i], value, '\0');

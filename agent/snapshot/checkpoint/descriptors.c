@@ -9,6 +9,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -142,7 +143,7 @@ static struct status file_write(struct descriptors *all, struct descriptor *d, s
     static const char *const devices[] = {"/dev/null", "/dev/zero", "/dev/full", "/dev/random",
                                           "/dev/urandom"};
     bool known = S_ISREG(file.st_mode) || S_ISDIR(file.st_mode);
-    for (size_t i = 0; i < sizeof devices / sizeof devices[0]; i++) {
+    for (size_t i = 0; i < countof(devices); i++) {
         known |= S_ISCHR(file.st_mode) && strcmp(d->link, devices[i]) == 0;
     }
     if (!known) {
@@ -285,7 +286,7 @@ static struct status refuse_kind(const struct descriptor *d, struct errmsg *msg)
         {"anon_inode:[signalfd]", "a signalfd"},       {"anon_inode:[io_uring]", "an io_uring"},
         {"anon_inode:[userfaultfd]", "a userfaultfd"}, {"anon_inode:[pidfd]", "a pidfd"},
     };
-    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
+    for (size_t i = 0; i < countof(kinds); i++) {
         if (strcmp(d->link, kinds[i].link) == 0) {
             return descriptor_refuse(d, kinds[i].what, msg);
         }

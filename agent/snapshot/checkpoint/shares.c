@@ -6,6 +6,7 @@
 #include "agent/snapshot/checkpoint/proc.h"
 
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -17,7 +18,7 @@ static bool is_memory(const struct descriptors *all, const struct map *m)
     static const char *const places[] = {"/dev/zero (deleted)", "/memfd:", "/dev/shm/", "/tmp/"};
     bool is = m->in_writable_root ||
               (volumes_have_scratch(all, m->path) && strstr(m->path, " (deleted)") == NULL);
-    for (size_t i = 0; i < sizeof places / sizeof places[0]; i++) {
+    for (size_t i = 0; i < countof(places); i++) {
         is |= strncmp(m->path, places[i], strlen(places[i])) == 0;
     }
     /* The window is the restorer's own. */

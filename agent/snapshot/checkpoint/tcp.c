@@ -13,6 +13,7 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
@@ -35,7 +36,7 @@ static const struct {
     {IPPROTO_TCP, TCP_USER_TIMEOUT, false}, {IPPROTO_TCP, TCP_NOTSENT_LOWAT, false},
 };
 
-enum { OPTIONS_COUNT = sizeof options / sizeof options[0] };
+enum { OPTIONS_COUNT = countof(options) };
 _Static_assert((int)OPTIONS_COUNT <= (int)SNAPSHOT_TCP_OPTIONS_MAX, "all options fit");
 _Static_assert(sizeof(struct sockaddr_in6) == SNAPSHOT_TCP_ADDRESS_BYTES, "both addresses fit");
 
@@ -184,7 +185,7 @@ static const char *objection(int fd, const struct tcp_info *info, const union tc
         unread > (closed ? FAREWELL_BYTES_MAX : 0)) {
         return "is in use";
     }
-    for (size_t i = 0; i < sizeof session_ports / sizeof session_ports[0]; i++) {
+    for (size_t i = 0; i < countof(session_ports); i++) {
         if (tcp_address_port(peer) == session_ports[i]) {
             return "holds a session";
         }

@@ -5,6 +5,7 @@
 
 #include <errno.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -226,7 +227,7 @@ static struct status refuse_closeness(const struct tree *t, const struct tree_pr
         const char *name;
     } parts[] = {{KCMP_VM, "memory"}, {KCMP_FILES, "descriptors"}, {KCMP_FS, "working directory"}};
     for (const struct tree_process *o = t->items; o < p && !tree_has_ended(p); o++) {
-        for (size_t i = 0; i < sizeof parts / sizeof parts[0] && !tree_has_ended(o); i++) {
+        for (size_t i = 0; i < countof(parts) && !tree_has_ended(o); i++) {
             if (syscall(SYS_kcmp, o->pid, p->pid, parts[i].kind, 0UL, 0UL) == 0) {
                 return status_fail(msg, STATUS_UNSUPPORTED, "the same %s as process %u",
                                    parts[i].name, o->draft.header.pid);

@@ -12,6 +12,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -33,7 +34,7 @@ static const char *immutable_folder(const char *argument)
 
 static bool in_immutable_folder(const struct descriptors *all, const char *path)
 {
-    for (size_t i = 0; i < sizeof node_folders / sizeof node_folders[0]; i++) {
+    for (size_t i = 0; i < countof(node_folders); i++) {
         if (path_is_within(path, node_folders[i])) {
             return false;
         }

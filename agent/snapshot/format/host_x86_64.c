@@ -1,6 +1,7 @@
 #include "agent/snapshot/format/host.h"
 
 #include <cpuid.h>
+#include <stdcountof.h>
 #include <stdio.h>
 
 enum { STEPPING = 0xf };
@@ -17,7 +18,7 @@ static int isa_level(unsigned ecx1, unsigned ebx7)
         {0, 1U << 16 | 1U << 17 | 1U << 28 | 1U << 30 | 1U << 31},
     };
     int level = 1;
-    for (size_t i = 0; i < sizeof needed / sizeof needed[0]; i++) {
+    for (size_t i = 0; i < countof(needed); i++) {
         if ((ecx1 & needed[i].ecx1) != needed[i].ecx1 ||
             (ebx7 & needed[i].ebx7) != needed[i].ebx7) {
             break;

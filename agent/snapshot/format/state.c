@@ -3,6 +3,7 @@
 #include "common/check.h"
 
 #include <sched.h>
+#include <stdcountof.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
@@ -535,7 +536,7 @@ static struct status check_fields(const struct view *v)
         {h->start_brk, h->brk},       {h->arg_start, h->arg_end},
         {h->env_start, h->env_end},   {h->start_stack, h->start_stack},
     };
-    for (size_t i = 0; i < sizeof pairs / sizeof pairs[0]; i++) {
+    for (size_t i = 0; i < countof(pairs); i++) {
         if (pairs[i][0] > pairs[i][1] || pairs[i][1] >= SNAPSHOT_USER_END) {
             return bad(v, "the process's parts are out of place", i);
         }

@@ -5,6 +5,7 @@
 
 #include <jansson.h>
 #include <openssl/evp.h>
+#include <stdcountof.h>
 #include <string.h>
 
 struct part {
@@ -20,7 +21,7 @@ static const struct part parts[] = {
     SNAPSHOT_KEY_PARTS(PART_ROW)
 #undef PART_ROW
 };
-enum { PARTS_COUNT = sizeof parts / sizeof parts[0] };
+enum { PARTS_COUNT = countof(parts) };
 
 /* A text as JSON takes six bytes for one at most ("\u0001"), and its name. */
 _Static_assert((int)PARTS_COUNT * (6 * (int)SNAPSHOT_KEY_PART_BYTES + 32) <

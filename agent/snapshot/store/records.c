@@ -6,6 +6,7 @@
 
 #include <openssl/err.h>
 #include <openssl/rand.h>
+#include <stdcountof.h>
 #include <string.h>
 
 enum {
@@ -80,7 +81,7 @@ static struct status info_put(struct buffer *out, const struct snapshot_info *i,
     TRY(text_put(out, i->reason));
     const uint64_t numbers[] = {i->quarantined_ms, i->made_ms,      i->used_ms,   i->uses,
                                 i->state_bytes,    i->memory_bytes, i->raw_bytes, i->stored_bytes};
-    for (size_t k = 0; k < sizeof numbers / sizeof numbers[0]; k++) {
+    for (size_t k = 0; k < countof(numbers); k++) {
         TRY(buffer_put_u64(out, numbers[k]));
     }
     return status_ok();
@@ -110,7 +111,7 @@ static struct status info_read(struct reader *r, struct snapshot_info *out, stru
     uint64_t *const numbers[] = {&out->quarantined_ms, &out->made_ms,     &out->used_ms,
                                  &out->uses,           &out->state_bytes, &out->memory_bytes,
                                  &out->raw_bytes,      &out->stored_bytes};
-    for (size_t k = 0; k < sizeof numbers / sizeof numbers[0]; k++) {
+    for (size_t k = 0; k < countof(numbers); k++) {
         *numbers[k] = reader_u64(r);
     }
     if (r->failed || !named || offer > SNAPSHOT_STORE_QUARANTINED ||

@@ -8,6 +8,7 @@
 #include "scheduler/core/model/log_owners.h"
 #include "scheduler/core/model/nodes.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 enum { OWNER_US = 90 * 1000000 }; /* A client that follows the output calls every 20 s. */
@@ -84,10 +85,10 @@ static bool query_is_needed(const char *what)
         "image",   "image_space", "namespace",    "pythons",           "releases",  "secrets",
         "whoami",  "why"};
     size_t i = 0;
-    while (i < sizeof needed / sizeof needed[0] && strcmp(needed[i], what) != 0) {
+    while (i < countof(needed) && strcmp(needed[i], what) != 0) {
         i++;
     }
-    return i < sizeof needed / sizeof needed[0];
+    return i < countof(needed);
 }
 
 static bool action_is_needed(const struct core *c, const struct admin *a, const struct name *space)

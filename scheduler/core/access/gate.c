@@ -22,6 +22,7 @@
 #include "scheduler/state/user_certificates.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -739,7 +740,7 @@ struct status gate_check_hold(const struct core *c, const struct peer *p, const 
     const struct message call = {
         .type = MESSAGE_CALL,
         .call = {.function = hold->function->name, .hold = hold->id, .instance = instance}};
-    for (size_t n = 0; n < sizeof needed / sizeof needed[0]; n++) {
+    for (size_t n = 0; n < countof(needed); n++) {
         struct request r = {.row = access_row_of(&(struct message){.type = needed[n]})};
         demands_fill(c, p, &k, &call, &r);
         const struct demand *d = demand_unmet(&k, &r);

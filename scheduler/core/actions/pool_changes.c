@@ -7,6 +7,7 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/state/pools.h"
 
+#include <stdcountof.h>
 #include <stddef.h>
 #include <string.h>
 
@@ -101,7 +102,7 @@ static const struct {
 
 static struct status number_take(struct draft *d, const struct pair *arg, struct errmsg *msg)
 {
-    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
+    for (size_t i = 0; i < countof(numbers); i++) {
         if (strcmp(arg->key, numbers[i].key) == 0) {
             const bool wide = numbers[i].size == sizeof(uint64_t);
             uint64_t value;

@@ -12,6 +12,7 @@
 #include "scheduler/state/settings.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -95,7 +96,7 @@ static void droppable_list(const struct dropping *d, const char *space, struct b
         const size_t count = images_of_spec(&c->images, &r->spec, used);
         for (size_t k = 0; k < count; k++) {
             if (catalog_image_is_layer(used[k]) && used[k]->needed_ms != IMAGE_NEEDED_NOW) {
-                CHECK(out->count < sizeof out->layers / sizeof out->layers[0]);
+                CHECK(out->count < countof(out->layers));
                 out->layers[out->count++] = (struct dropped_layer){used[k], r};
                 used[k]->needed_ms = IMAGE_NEEDED_NOW;
             }

@@ -12,6 +12,8 @@
 #include "scheduler/core/stats/failures.h"
 #include "scheduler/core/stats/meter.h"
 
+#include <stdcountof.h>
+
 enum { TICK_MAX = 64 };
 
 const uint64_t usage_bounds_us[USAGE_BOUNDS] = {
@@ -353,7 +355,7 @@ unsigned usage_rows(const struct core *c, struct usage_row out[USAGE_ROWS_MAX])
     struct usage_row others = {.function = USAGE_OTHERS, .totals = c->usages.others};
     others.web = c->usages.others_web.statuses[0].status != 0 ? &c->usages.others_web : NULL;
     unsigned count = 0;
-    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
+    for (size_t i = 0; i < countof(lists); i++) {
         for (const struct usage *u = lists[i]; u != NULL; u = u->next) {
             const struct function_state *f = u->function;
             struct usage_row *row = u->named != NULL ? &out[count++] : &others;

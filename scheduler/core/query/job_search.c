@@ -4,6 +4,7 @@
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/query/query_internal.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -38,7 +39,7 @@ static bool state_parse(const char *name, uint8_t *out)
                 {"done", INVOCATION_DONE},
                 {"dead", INVOCATION_DEAD},
                 {"canceled", INVOCATION_CANCELED}};
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         if (strcmp(name, rows[i].name) == 0) {
             *out = rows[i].state;
             return true;

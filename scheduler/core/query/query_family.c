@@ -8,6 +8,7 @@
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/state/jobs/jobs_family.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -57,7 +58,7 @@ static void spawned_add(const struct core *c, const struct job_family *f, struct
 {
     const struct job_child *const lists[] = {f->attached, f->others};
     const uint32_t before = m->count;
-    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
+    for (size_t i = 0; i < countof(lists); i++) {
         for (const struct job_child *k = lists[i]; k != NULL && m->named < NAMED_MAX; k = k->next) {
             member_add(c, m, k->job->id, k->job->function->name, query_job_state(k->job));
         }

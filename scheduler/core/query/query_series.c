@@ -5,6 +5,7 @@
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/core/stats/meter.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -178,7 +179,7 @@ static void values_put(struct table *t, const struct series_step *step, uint64_t
         {"gpu_reserved_millis", SERIES_GPU_RESERVED, 1, false},
         {"gpu_memory_used_bytes", SERIES_GPU_MEMORY, SERIES_MEMORY_UNIT, false},
     };
-    for (size_t i = 0; i < sizeof columns / sizeof columns[0]; i++) {
+    for (size_t i = 0; i < countof(columns); i++) {
         const uint64_t value = value_of(step, columns[i].value);
         const uint64_t mean = seen_ms == 0 ? 0 : (value + seen_ms / 2) / seen_ms;
         if (web || !columns[i].web) {

@@ -3,6 +3,7 @@
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/sso.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -14,7 +15,7 @@ static bool is_phishable(const char *value, size_t size)
                                        "pin", "rba", "geo", "user", "wia", "0",   "1"};
     static const char okta[] = "urn:okta:loa:";
     bool found = size > strlen(okta) && strncmp(value, okta, strlen(okta)) == 0;
-    for (size_t i = 0; i < sizeof weak / sizeof weak[0]; i++) {
+    for (size_t i = 0; i < countof(weak); i++) {
         found = found || (strlen(weak[i]) == size && strncmp(weak[i], value, size) == 0);
     }
     return found;

@@ -3,6 +3,8 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
 
+#include <stdcountof.h>
+
 static bool is_active(const struct namespace_state *n)
 {
     const struct function_state *f = n == NULL ? NULL : n->functions;
@@ -57,7 +59,7 @@ static struct namespace_capacity describe(const struct core *c, const char *spac
     const uint64_t shares[] = {milli_of((uint64_t)resources_cpu_reserved(held), all.cpu_millis),
                                milli_of(out.memory_bytes, all.memory_bytes),
                                milli_of(out.gpu_millis, all.gpus * 1000)};
-    for (size_t k = 0; k < sizeof shares / sizeof shares[0]; k++) {
+    for (size_t k = 0; k < countof(shares); k++) {
         out.share_milli = shares[k] > out.share_milli ? shares[k] : out.share_milli;
     }
     return out;

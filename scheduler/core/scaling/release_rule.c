@@ -1,6 +1,7 @@
 #include "scheduler/core/scaling/release_rule.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdio.h>
 
 /* Bounds of the score. The rule looks after every result, so the first is high. The second serves
@@ -255,7 +256,7 @@ void release_rule_reason(const struct release_evidence *e, char *out, size_t siz
     };
     size_t worst = 0;
     double excess_max = -2;
-    for (size_t k = 0; k < sizeof rows / sizeof rows[0]; k++) {
+    for (size_t k = 0; k < countof(rows); k++) {
         const double excess =
             rate(rows[k].canary, canary->results) - rate(rows[k].old, old->results);
         if (rows[k].canary > 0 && excess > excess_max) {

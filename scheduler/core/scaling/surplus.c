@@ -5,6 +5,7 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
 
+#include <stdcountof.h>
 #include <stdlib.h>
 
 /* A minimum stays spread over at most so many nodes or label values. */
@@ -42,7 +43,7 @@ static int by_stop(const void *left, const void *right)
         x->function->current->spec.web_affinity ? larger_first(x->sequence, y->sequence) : 0,
         larger_first(y->inflight + y->foreign, x->inflight + x->foreign),
     };
-    for (size_t k = 0; k < sizeof keys / sizeof keys[0]; k++) {
+    for (size_t k = 0; k < countof(keys); k++) {
         if (keys[k] != 0) {
             return keys[k];
         }

@@ -14,6 +14,7 @@
 
 #include <inttypes.h>
 #include <jansson.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -147,7 +148,7 @@ static void record_put(struct table *t, const json_t *record)
     static const char *const keys[] = {"number", "time_ms", "index",  "who",  "serial", "address",
                                        "action", "object",  "detail", "code", "count"};
     row_begin(t);
-    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
+    for (size_t i = 0; i < countof(keys); i++) {
         if (json_is_integer(json_object_get(record, keys[i]))) {
             put_number(t, keys[i], number_of(record, keys[i]));
         } else {

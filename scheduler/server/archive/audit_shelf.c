@@ -10,6 +10,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -53,7 +54,7 @@ static const char *name_read(const char *text, struct audit_file *out)
 {
     uint64_t *parts[] = {&out->first, &out->last, &out->last_ms, &out->before, &out->head};
     const char *at = text;
-    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
+    for (size_t i = 0; i < countof(parts); i++) {
         char *end;
         *parts[i] = strtoull(at, &end, i < 3 ? 10 : 16);
         at = *end == '-' ? end + 1 : end;

@@ -5,6 +5,7 @@
 #include "scheduler/server/deploy/chunk_service.h"
 #include "scheduler/state/values/function_spec.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 static struct status lists_take(const struct chunk_store *chunks, struct bytes digests,
@@ -55,7 +56,7 @@ static struct status failure_report(struct chunk_store *chunks, struct status s,
 struct status image_list_digests(const struct image_spec *spec, struct digests *out)
 {
     const struct bytes forms[] = {spec->lists, spec->content_lists};
-    for (size_t k = 0; k < sizeof forms / sizeof forms[0]; k++) {
+    for (size_t k = 0; k < countof(forms); k++) {
         for (size_t i = 0; i < forms[k].size / DIGEST_BYTES; i++) {
             TRY(digests_add(out, digest_at(forms[k], i)));
         }

@@ -9,6 +9,7 @@
 #include "scheduler/state/domains.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -65,6 +66,6 @@ void domain_check_add(struct server *s, struct session *from, const struct messa
                           {.key = "expires_ms", .value = expires}};
     struct message checked = *m;
     checked.admin.args = args;
-    checked.admin.args_count = sizeof args / sizeof args[0];
+    checked.admin.args_count = countof(args);
     core_receive(s->core, server_now(s), from->handle, &checked);
 }

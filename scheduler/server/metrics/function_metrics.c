@@ -6,6 +6,7 @@
 #include "scheduler/server/base/server_internal.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdio.h>
 
 #define AT(field) offsetof(struct usage_row, field)
@@ -118,7 +119,7 @@ static struct status print_requests(const struct usage_row *rows, unsigned count
 
 static struct status print_rows(const struct usage_row *rows, unsigned count, struct buffer *out)
 {
-    for (size_t k = 0; k < sizeof families / sizeof families[0]; k++) {
+    for (size_t k = 0; k < countof(families); k++) {
         TRY(print_head(&families[k], out));
         for (unsigned i = 0; i < count; i++) {
             TRY(print_numbers(&families[k], &rows[i], out));

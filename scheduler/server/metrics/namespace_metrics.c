@@ -3,6 +3,8 @@
 #include "scheduler/core/scaling/namespace_capacity.h"
 #include "scheduler/server/base/server_internal.h"
 
+#include <stdcountof.h>
+
 #define AT(field) offsetof(struct namespace_capacity, field)
 
 static const struct family {
@@ -57,7 +59,7 @@ static struct status print_series(void *data, const struct namespace_capacity *n
 
 struct status namespace_metrics_print(const struct core *c, struct buffer *out)
 {
-    for (size_t k = 0; k < sizeof families / sizeof families[0]; k++) {
+    for (size_t k = 0; k < countof(families); k++) {
         struct printer p = {.family = &families[k], .out = out};
         TRY(namespace_capacity_each(c, print_series, &p));
     }

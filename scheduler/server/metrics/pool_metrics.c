@@ -4,6 +4,7 @@
 #include "scheduler/server/base/server_internal.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 
 #define AT(field) offsetof(struct pool_tally, field)
 
@@ -35,7 +36,7 @@ static struct status print_states(const struct printer *p, const struct pool_tal
         uint64_t count;
     } states[] = {{"booting", n->booting},   {"ready", n->ready},     {"lost", n->lost},
                   {"cordoned", n->cordoned}, {"leaving", n->leaving}, {"removing", n->removing}};
-    for (size_t i = 0; i < sizeof states / sizeof states[0]; i++) {
+    for (size_t i = 0; i < countof(states); i++) {
         TRY(buffer_printf(p->out, "%s{pool=\"%s\",state=\"%s\"} %" PRIu64 "\n", p->family->name,
                           n->name, states[i].name, states[i].count));
     }
@@ -62,7 +63,7 @@ static struct status print_series(void *data, const struct pool_tally *n)
 
 struct status pool_metrics_print(const struct core *c, struct buffer *out)
 {
-    for (size_t k = 0; k < sizeof families / sizeof families[0]; k++) {
+    for (size_t k = 0; k < countof(families); k++) {
         struct printer p = {.family = &families[k], .out = out};
         TRY(pool_tally_each(c, print_series, &p));
     }

@@ -9,6 +9,7 @@
 #include "scheduler/server/metrics/vuln_metrics.h"
 #include "scheduler/state/access_reviews.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 enum {
@@ -279,7 +280,7 @@ static const struct stat_row rows[] = {
     {PLAIN("skep_raft_dropped_total", "Incoming Raft messages dropped."), SERVER(raft_dropped),
      false},
 };
-enum { ROWS = sizeof rows / sizeof rows[0] };
+enum { ROWS = countof(rows) };
 
 /* The families' definitions must live as long as the process; a row names its server for the
  * callback. */
@@ -437,10 +438,10 @@ void server_metrics_start_took(void *server, const char *origin, const char *pha
     static const struct metric_def starts = {
         "skep_instance_start_seconds",
         "Time from start decision to ready instance." /* by origin (cold, restored, standby) */,
-        1000000, bounds, sizeof bounds / sizeof bounds[0]};
+        1000000, bounds, countof(bounds)};
     static const struct metric_def phases = {"skep_instance_start_phase_seconds",
                                              "Duration of each start phase." /* by origin, phase */,
-                                             1000000, bounds, sizeof bounds / sizeof bounds[0]};
+                                             1000000, bounds, countof(bounds)};
     static const char *const origins[] = {"cold", "restored", "standby"};
     static const char *const names[] = {"queue", "place",   "start", "fetch",       "turn",
                                         "cell",  "restore", "init",  "first_result"};
@@ -451,8 +452,7 @@ void server_metrics_start_took(void *server, const char *origin, const char *pha
             metrics_distribution(s->metrics, &starts, (struct metric_labels){&by_origin, 1}), us);
         return;
     }
-    const struct metric_label by_phase = {"phase",
-                                          known(names, sizeof names / sizeof names[0], phase)};
+    const struct metric_label by_phase = {"phase", known(names, countof(names), phase)};
     const struct metric_label both[] = {by_origin, by_phase};
     distribution_record(metrics_distribution(s->metrics, &phases, (struct metric_labels){both, 2}),
                         us);

@@ -4,6 +4,7 @@
 #include "scheduler/state/jobs/jobs_family.h"
 #include "scheduler/state/jobs/jobs_uploads.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -294,7 +295,7 @@ uint64_t job_sum(const struct job *j)
                               j->not_before_ms, j->end_ms,   j->attempts, j->crashes,
                               j->failures,      j->priority, state};
     uint64_t h = 0;
-    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+    for (size_t i = 0; i < countof(words); i++) {
         h = ((h << 23 | h >> 41) ^ words[i]) * UINT64_C(0x9e3779b97f4a7c15);
     }
     return mix(h);

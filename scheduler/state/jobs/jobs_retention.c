@@ -3,6 +3,7 @@
 #include "proto/stored_versions.h"
 #include "scheduler/state/jobs/jobs_internal.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 struct retention jobs_retention(const struct job_table *t)
@@ -71,7 +72,7 @@ void jobs_marker_needle(const struct job_table *t, char out[MARKER_NEEDLE_BYTES]
     out[0] = '\0';
     if (t->has_secret) {
         /* Out of memory ends the process. */
-        CHECK(status_is_ok(digest_of(parts, sizeof parts / sizeof parts[0], &key)));
+        CHECK(status_is_ok(digest_of(parts, countof(parts), &key)));
         marker_needle(key.v, out);
     }
 }

@@ -5,6 +5,7 @@
 #include "common/store/digest.h"
 #include "scheduler/state/jobs/jobs_internal.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 struct status jobs_secret_take(struct job_table *t, struct bytes secret)
@@ -25,7 +26,7 @@ static struct job_tag plain_tag(const struct command_spawn *s)
     const struct bytes parts[] = {s->payload, bytes_of(&s->payload_ref, sizeof s->payload_ref),
                                   bytes_of(&s->payload_bytes, sizeof s->payload_bytes)};
     uint64_t h = HASH_FNV1A;
-    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
+    for (size_t i = 0; i < countof(parts); i++) {
         h = hash_fnv1a(h, parts[i].data, parts[i].size);
     }
     struct job_tag tag = {.keyed = false};
@@ -43,7 +44,7 @@ static struct job_tag keyed_tag(const struct job_table *t, const struct command_
     }
     const struct bytes parts[] = {bytes_of(t->secret, sizeof t->secret),
                                   bytes_of(input.v, sizeof input.v)};
-    CHECK(status_is_ok(digest_of(parts, sizeof parts / sizeof parts[0], &tagged)));
+    CHECK(status_is_ok(digest_of(parts, countof(parts), &tagged)));
     struct job_tag tag = {.keyed = true};
     memcpy(tag.v, tagged.v, sizeof tag.v);
     return tag;

@@ -26,6 +26,7 @@
 #include "scheduler/state/vulns.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -458,7 +459,7 @@ static struct status next_build(struct merge *m, struct errmsg *msg)
     TRY(catalog_import(&m->saved, &m->backup, msg));
     TRY(cluster_architecture_check_restore(m->cluster, &m->saved, msg));
     TRY(catalog_export(m->cluster, &m->arena, &m->own));
-    for (size_t i = 0; i < sizeof edits / sizeof edits[0]; i++) {
+    for (size_t i = 0; i < countof(edits); i++) {
         edits[i](m);
     }
     TRY(catalog_import(&m->next, &m->out, msg));
@@ -466,7 +467,7 @@ static struct status next_build(struct merge *m, struct errmsg *msg)
     if (m->kind != RESTORE_SAME_CA) { /* The agents need no new list of revocations. */
         m->next.revoked_index = m->cluster->revoked_index;
     }
-    for (size_t i = 0; i < sizeof additions / sizeof additions[0]; i++) {
+    for (size_t i = 0; i < countof(additions); i++) {
         TRY(m->kind >= additions[i].from ? additions[i].run(m, msg) : status_ok());
     }
     return status_ok();

@@ -3,6 +3,7 @@
 #include "common/mem.h"
 #include "common/units.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -17,7 +18,7 @@ static bool is_printable(const char *text, char first)
 bool sso_url_is_loopback(const char *url)
 {
     static const char *const origins[] = {"http://127.0.0.1", "http://[::1]", "http://localhost"};
-    for (size_t i = 0; i < sizeof origins / sizeof origins[0]; i++) {
+    for (size_t i = 0; i < countof(origins); i++) {
         if (strncmp(url, origins[i], strlen(origins[i])) == 0) {
             const char *rest = url + strlen(origins[i]);
             rest += *rest == ':' ? 1 + strspn(rest + 1, "0123456789") : 0;

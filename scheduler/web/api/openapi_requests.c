@@ -4,6 +4,7 @@
 #include "scheduler/web/api/message_json.h"
 #include "scheduler/web/api/request_table.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -113,7 +114,7 @@ static void schemas_add(struct schemas *s, const struct message_fields *fields)
 
 static void schemas_add_all(struct schemas *s, bool answer)
 {
-    for (size_t i = 0; answer && i < sizeof answers / sizeof answers[0]; i++) {
+    for (size_t i = 0; answer && i < countof(answers); i++) {
         schemas_add(s, message_fields_of(answers[i]));
     }
     for (const struct request_row *row = request_rows(REQUEST_MESSAGE);

@@ -5,6 +5,7 @@
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/state/access.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 #define QUERY_ROW(name, permission, object, audit, handler) {name, #permission, MESSAGE_QUERY},
@@ -147,7 +148,7 @@ struct status request_check_token(const struct request_row *row, struct errmsg *
                                permissions[i].value);
         }
     }
-    for (size_t i = 0; i < sizeof of_users / sizeof of_users[0]; i++) {
+    for (size_t i = 0; i < countof(of_users); i++) {
         if (strcmp(of_users[i], row->name) == 0) {
             return status_fail(msg, STATUS_DENIED, "%s requires a user with a certificate",
                                row->name);
@@ -158,7 +159,7 @@ struct status request_check_token(const struct request_row *row, struct errmsg *
 
 const char *request_arguments(const char *action)
 {
-    for (size_t i = 0; i < sizeof arguments / sizeof arguments[0]; i++) {
+    for (size_t i = 0; i < countof(arguments); i++) {
         if (strcmp(arguments[i].key, action) == 0) {
             return arguments[i].value;
         }

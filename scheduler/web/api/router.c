@@ -8,6 +8,7 @@
 #include "scheduler/web/proxy/sandbox_visits.h"
 
 #include <openssl/crypto.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -184,7 +185,7 @@ static bool coding_is_identity(const char *list)
     while (known && *(list += strspn(list, ", \t")) != '\0') {
         size_t size = strcspn(list, ", \t");
         known = false;
-        for (size_t i = 0; i < sizeof plain / sizeof plain[0]; i++) {
+        for (size_t i = 0; i < countof(plain); i++) {
             known = known || (strlen(plain[i]) == size && strncasecmp(list, plain[i], size) == 0);
         }
         list += size;
@@ -239,7 +240,7 @@ static const char *token_take(struct exchange *x)
 static bool host_is_loopback(const char *host)
 {
     static const char *const names[] = {"127.0.0.1", "localhost", "[::1]"};
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         const char *rest = begins(host, names[i]) ? host + strlen(names[i]) : "?";
         if (*rest == '\0' || (*rest == ':' && rest[1 + strspn(rest + 1, "0123456789")] == '\0')) {
             return true;
@@ -252,7 +253,7 @@ static bool method_is_known(const char *method)
 {
     static const char *const known[] = {"GET",     "HEAD",    "POST",  "PUT",  "DELETE",
                                         "CONNECT", "OPTIONS", "TRACE", "PATCH"};
-    for (size_t i = 0; i < sizeof known / sizeof known[0]; i++) {
+    for (size_t i = 0; i < countof(known); i++) {
         if (strcmp(method, known[i]) == 0) {
             return true;
         }
@@ -449,7 +450,7 @@ struct http_config router_config(struct front *f)
                                                  {"x-content-type-options", "nosniff"}};
     return (struct http_config){.limits = {.body_bytes_max = EXCHANGE_JSON_BYTES_MAX},
                                 .headers = headers,
-                                .headers_count = sizeof headers / sizeof headers[0],
+                                .headers_count = countof(headers),
                                 .data = f,
                                 .on_head = on_head,
                                 .on_request = on_request,

@@ -4,6 +4,7 @@
 #include "scheduler/web/api/params.h"
 #include "scheduler/web/api/serve.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 #define APPLICATION_PATH ROUTE_APPLICATIONS "/{application}"
@@ -328,7 +329,7 @@ const struct route routes[] = {
           serve_openapi, ONE(DOCUMENT), .open = true),
 };
 /* clang-format on */
-const size_t routes_count = sizeof routes / sizeof routes[0];
+const size_t routes_count = countof(routes);
 
 bool route_is_of_applications(const struct route *r)
 {

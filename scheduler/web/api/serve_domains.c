@@ -3,6 +3,7 @@
 #include "scheduler/state/domains.h"
 #include "scheduler/web/api/serve.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
@@ -53,7 +54,7 @@ void serve_domain(struct exchange *x)
     struct pair args[] = {{.key = "namespace", .value = ""},
                           {.key = "certificate", .value = ""},
                           {.key = "key", .value = ""}};
-    const size_t count = x->route->body == ROUTE_OBJECT ? sizeof args / sizeof args[0] : 0;
+    const size_t count = x->route->body == ROUTE_OBJECT ? countof(args) : 0;
     struct errmsg msg = {.text = ""};
     const struct status s = count > 0 ? body_read(x, args, count, &msg) : status_ok();
     if (!status_is_ok(s)) {

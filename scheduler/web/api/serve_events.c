@@ -12,6 +12,7 @@
 #include "common/share.h"
 #include "common/units.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -35,7 +36,7 @@ static const struct {
     {"why", 1, 2, NEWEST_ROWS},
 };
 enum {
-    TOPICS = sizeof topics / sizeof topics[0],
+    TOPICS = countof(topics),
     QUEUE_BYTES_MAX = 2 * TOPICS * TOPIC_BYTES_MAX, /* all resets, and as much of changes behind */
 };
 

@@ -9,6 +9,7 @@
 #include "proto/version.h"
 #include "scheduler/web/upstream/call_stream.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -63,10 +64,8 @@ static void head_write(struct exchange *x)
     const struct http_header headers[] = {{FRAMES_VERSION_HEADER, version},
                                           {FRAMES_CLUSTER_HEADER, x->front->identity->cluster.text},
                                           {"x-accel-buffering", "no"}};
-    struct http_answer answer = {.status = 200,
-                                 .type = FRAMES_TYPE,
-                                 .headers = headers,
-                                 .headers_count = sizeof headers / sizeof headers[0]};
+    struct http_answer answer = {
+        .status = 200, .type = FRAMES_TYPE, .headers = headers, .headers_count = countof(headers)};
     if (r->open == 0 || r->failed) {
         answer.body = bytes_of(r->frames.data, r->frames.size);
         exchange_respond(x, &answer);

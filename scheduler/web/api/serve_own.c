@@ -9,6 +9,7 @@
 #include "scheduler/web/proxy/endpoints.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -89,7 +90,7 @@ static const char *type_of(const char *name)
                  {".css", "text/css; charset=utf-8"},
                  {".svg", "image/svg+xml"}};
     const char *ending = strrchr(name, '.');
-    for (size_t i = 0; i < sizeof types / sizeof types[0] && ending != NULL; i++) {
+    for (size_t i = 0; i < countof(types) && ending != NULL; i++) {
         if (strcmp(types[i].ending, ending) == 0) {
             return types[i].type;
         }
@@ -109,12 +110,11 @@ bool serve_page(struct http_request *r)
         r->path[1] == '\0' || strcmp(r->path, "/login") == 0 ? "index.html" : r->path + 1;
     for (const struct page_file *f = page_files; f->name != NULL; f++) {
         if (strcmp(f->name, name) == 0) {
-            http_respond(r,
-                         &(struct http_answer){.status = 200,
-                                               .type = type_of(name),
-                                               .headers = headers,
-                                               .headers_count = sizeof headers / sizeof headers[0],
-                                               .body = f->content});
+            http_respond(r, &(struct http_answer){.status = 200,
+                                                  .type = type_of(name),
+                                                  .headers = headers,
+                                                  .headers_count = countof(headers),
+                                                  .body = f->content});
             return true;
         }
     }
@@ -155,7 +155,7 @@ static struct status own_metrics_print(const struct front *f, struct buffer *out
     const struct http_stats *s = http_server_stats(f->http);
     const struct own_metric metrics[] = {
         {"skep_web_answers_total", "HTTP responses, by status class." /* by status */, "counter",
-         "status", classes, s->answers_total, sizeof classes / sizeof classes[0]},
+         "status", classes, s->answers_total, countof(classes)},
         {"skep_web_refusals_total",
          "Requests and connections refused before the API." /* by cause */, "counter", "cause",
          causes, s->refusals_total, HTTP_CAUSE_MAX_},
@@ -166,7 +166,7 @@ static struct status own_metrics_print(const struct front *f, struct buffer *out
         {"skep_web_streams", "Open streamed responses and WebSockets.", "gauge", NULL, NULL,
          &s->streams, 1},
     };
-    for (size_t i = 0; i < sizeof metrics / sizeof metrics[0]; i++) {
+    for (size_t i = 0; i < countof(metrics); i++) {
         TRY(metric_print(&metrics[i], f->name, out));
     }
     return status_ok();
@@ -207,7 +207,7 @@ static struct status cluster_metrics_print(const struct front *f, struct bytes t
         int64_t s;
     } ends[] = {{"cluster", f->identity->not_after_s}, {"http", f->http_expiry_s}};
     char series[2 * (NAME_BYTES_MAX + 128)] = "";
-    for (size_t i = 0; i < sizeof ends / sizeof ends[0] && ends[i].s != 0; i++) {
+    for (size_t i = 0; i < countof(ends) && ends[i].s != 0; i++) {
         size_t used = strlen(series);
         (void)snprintf(series + used, sizeof series - used,
                        "%s{daemon=\"%s\",certificate=\"%s\"} %" PRId64 "\n", expiry.name, f->name,

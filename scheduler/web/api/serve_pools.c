@@ -3,6 +3,7 @@
 #include "scheduler/web/api/serve.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -33,7 +34,7 @@ static const struct field {
     {"images", JSON_IN_BOOL, "images", ""},
     {"egress", JSON_IN_BOOL, "egress", ""},
 };
-enum { FIELDS = sizeof fields / sizeof fields[0] };
+enum { FIELDS = countof(fields) };
 
 struct arguments {
     struct pair items[EXCHANGE_ITEMS_MAX];

@@ -4,6 +4,7 @@
 #include "common/tenant_metrics.h"
 #include "scheduler/web/api/serve.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -34,7 +35,7 @@ static void target_write(struct exchange *x, const struct record *r)
     json_out_begin(&x->json, "labels", '{');
     json_out_text(&x->json, "__metrics_path__", path);
     json_out_text(&x->json, "__param_instance", field_of(r, "instance"));
-    for (size_t i = 0; i < sizeof labels / sizeof labels[0]; i++) {
+    for (size_t i = 0; i < countof(labels); i++) {
         json_out_text(&x->json, labels[i], field_of(r, labels[i]));
     }
     json_out_end(&x->json, '}');

@@ -4,6 +4,7 @@
 #include "common/text_file.h"
 #include "scheduler/web/base/json_out.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 struct parser {
@@ -251,7 +252,7 @@ static struct status value_read(struct parser *p, struct json_in *v)
                  {"true", JSON_IN_BOOL, 1},
                  {"false", JSON_IN_BOOL, 0},
                  {"null", JSON_IN_NULL, 0}};
-    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+    for (size_t i = 0; i < countof(words); i++) {
         if (take(p, words[i].word)) {
             v->kind = words[i].kind;
             v->number = words[i].number;

@@ -14,6 +14,7 @@
 #include "scheduler/web/upstream/call_stream.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -642,7 +643,7 @@ static struct proxied *proxied_new(const struct function_target *t)
                             &p->target.headers.own_cookie, &p->target.link,
                             &p->target.headers.query_link};
     char *at = p->texts; /* The credential comes first, where proxied_free wipes it. */
-    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+    for (size_t i = 0; i < countof(texts); i++) {
         size_t bytes = text_bytes(*texts[i]);
         if (bytes > 0) {
             *texts[i] = memcpy(at, *texts[i], bytes);

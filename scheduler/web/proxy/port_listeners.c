@@ -2,6 +2,7 @@
 
 #include "common/log.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 bool port_listeners_follow(struct port_listeners *l, struct http_server *http,
@@ -9,7 +10,7 @@ bool port_listeners_follow(struct port_listeners *l, struct http_server *http,
 {
     uint8_t blocked[sizeof l->blocked];
     size_t size = 0;
-    for (size_t word = 0; word < sizeof l->open.words / sizeof l->open.words[0]; word++) {
+    for (size_t word = 0; word < countof(l->open.words); word++) {
         uint64_t differing = l->open.words[word] ^ (wanted != NULL ? wanted->words[word] : 0);
         for (; differing != 0; differing &= differing - 1) {
             const uint16_t port = (uint16_t)(word * 64 + (size_t)__builtin_ctzll(differing));

@@ -9,6 +9,7 @@
 #include "proto/sandbox_tunnel.h"
 #include "scheduler/web/base/request_trace.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -119,7 +120,7 @@ void request_records_log(const struct function_report *report, bool with_path)
                                        LOG_STR("trace_id", trace_id),
                                        LOG_STR("host", host),
                                        LOG_STR("path", path)};
-    log_write(LOG_LEVEL_INFO, "request", fields, sizeof fields / sizeof fields[0]);
+    log_write(LOG_LEVEL_INFO, "request", fields, countof(fields));
 }
 
 void request_records_add(struct request_records *r, const struct function_report *report)

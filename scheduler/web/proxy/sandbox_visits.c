@@ -9,6 +9,7 @@
 #include "scheduler/web/proxy/function_proxy.h"
 #include "scheduler/web/proxy/tunnel_lookup.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -124,7 +125,7 @@ static struct status cookie_redirect(const struct visit *v, struct buffer *to)
     http_respond(r, &(struct http_answer){.status = foreign ? 200 : 303,
                                           .type = "text/html",
                                           .headers = headers,
-                                          .headers_count = sizeof headers / sizeof headers[0]});
+                                          .headers_count = countof(headers)});
     return status_ok();
 }
 

@@ -2,6 +2,7 @@
  * agent, and what happens when a wall cannot be built. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -278,7 +279,7 @@ static void an_image_root_is_read_only_and_gets_its_mounts(void **)
     harness_open(&h, "hello", NULL);
     char path[HARNESS_PATH_BYTES + 64];
     static const char *const folders[] = {"/image", "/image/opt", "/image/opt/other", "/image/etc"};
-    for (size_t i = 0; i < sizeof folders / sizeof folders[0]; i++) {
+    for (size_t i = 0; i < countof(folders); i++) {
         (void)snprintf(path, sizeof path, "%s%s", h.folder, folders[i]);
         assert_int_equal(mkdir(path, 0755), 0);
     }

@@ -1,6 +1,7 @@
 /* A cell from start to end: what runs inside, what each limit does, and who hears of it. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -228,7 +229,7 @@ static void a_cell_runs_without_each_of_its_controllers(void **)
     HARNESS_NEEDS_ROOT();
     static const wall_set without[] = {WALL_BIT(CGROUP_MEMORY) | WALL_BIT(CGROUP_SWAP),
                                        WALL_BIT(CGROUP_CPU), WALL_BIT(CGROUP_PIDS)};
-    for (size_t i = 0; i < sizeof without / sizeof without[0]; i++) {
+    for (size_t i = 0; i < countof(without); i++) {
         struct harness h;
         harness_open(&h, "machine", NULL);
         h.spec.walls_not_needed = without[i];
@@ -645,7 +646,7 @@ static void each_refused_call_is_told_once_by_its_name(void **)
         h.spec.devices_count = gpu;
         h.spec.gpu = gpu;
         harness_run(&h);
-        for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {
+        for (size_t i = 0; i < countof(lines); i++) {
             assert_int_equal(log_count(&h, lines[i]), 1);
         }
         assert_int_equal(log_count(&h, " mbind("), gpu);

@@ -12,6 +12,7 @@
 #include <sched.h>
 #include <signal.h>
 #include <stdbool.h>
+#include <stdcountof.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -440,7 +441,7 @@ static int do_reach(const char *path)
     snprintf(own, sizeof own, "/proc/self/fd/%d", open(path, O_PATH));
     const int fds[] = {open(path, O_RDONLY), open(path, O_RDONLY | O_NONBLOCK), open(own, O_RDONLY),
                        (int)syscall(SYS_openat2, AT_FDCWD, path, how, sizeof how)};
-    for (size_t i = 0; i < sizeof fds / sizeof fds[0]; i++) {
+    for (size_t i = 0; i < countof(fds); i++) {
         reads |= read(fds[i], data, sizeof data - 1) >= 0 || errno == EISDIR;
     }
     int writes = open(path, O_WRONLY | O_CREAT, 0666) >= 0 || open(own, O_RDWR) >= 0;
@@ -468,7 +469,7 @@ static int do_ask_gpu(const char *argument)
 {
     static const unsigned long requests[] = {0xc030462b, 0xc00446c9, 0x30000001};
     int fd = open(argument, O_RDWR | O_CLOEXEC);
-    for (size_t i = 0; i < sizeof requests / sizeof requests[0]; i++) {
+    for (size_t i = 0; i < countof(requests); i++) {
         char room[64] = "";
         printf("%#lx: %s\n", requests[i],
                ioctl(fd, requests[i], room) == 0 ? "done" : strerror(errno));
@@ -733,7 +734,7 @@ static int do_machine(const char *)
     CPU_SET(0, &set);
     printf("moved: %s\n", sched_setaffinity(0, sizeof set, &set) == 0 ? "done" : strerror(errno));
     print_processors();
-    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+    for (size_t i = 0; i < countof(files); i++) {
         print_file(files[i]);
     }
     printf("writing: %s\n", open("/proc/meminfo", O_RDWR) >= 0 ? "done" : strerror(errno));
@@ -805,7 +806,7 @@ static const struct {
 
 int main(int argc, char **argv)
 {
-    for (size_t i = 0; argc > 1 && i < sizeof actions / sizeof actions[0]; i++) {
+    for (size_t i = 0; argc > 1 && i < countof(actions); i++) {
         if (strcmp(argv[1], actions[i].name) == 0) {
             return actions[i].run(argc > 2 ? argv[2] : NULL);
         }

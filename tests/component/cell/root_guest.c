@@ -6,6 +6,7 @@
 #include <netinet/in.h>
 #include <pty.h>
 #include <stdbool.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -213,7 +214,7 @@ int main(int argc, char **argv)
         {"files", files},   {"disk", disk},       {"store", store},     {"load", load},
         {"set-id", set_id}, {"gpu", gpu},         {"timer", timer},
     };
-    for (size_t i = 0; argc > 1 && i < sizeof actions / sizeof actions[0]; i++) {
+    for (size_t i = 0; argc > 1 && i < countof(actions); i++) {
         if (strcmp(argv[1], actions[i].name) == 0) {
             actions[i].run();
             return 0;

@@ -8,6 +8,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 
 #include <signal.h>
@@ -117,7 +118,7 @@ static void the_files_with_the_host_name_are_complete_and_writable(void **)
         {"/etc/hosts", "access rw\n" CELL_ETC_HOSTS "127.0.0.1 hive\n"},
         {"/etc/hostname", "access rw\nhive\n"},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         prepare(&cell, "reach");
         mounts[0] = cell.mount; /* guest.c */
         cell.args[cell.spec.args_count++] = strdup(rows[i][0]);
@@ -165,7 +166,7 @@ static void links_at_mount_points_never_reach_the_host(void **)
     prepare(&cell, "mounted");
     directory_make("bait", 0700, 0);
     (void)snprintf(bait, sizeof bait, "/../../..%s/bait", top);
-    for (size_t i = 0; i < sizeof links / sizeof links[0]; i++) {
+    for (size_t i = 0; i < countof(links); i++) {
         assert_int_equal(symlink(bait, links[i]), 0);
     }
     file_make("source/f", "code", 0);

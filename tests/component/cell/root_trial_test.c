@@ -1,6 +1,7 @@
 /* A node proves by a mount that it can give instances a writable root. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -40,7 +41,7 @@ static bool fault_install(struct fault f)
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | f.error),
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
     };
-    const struct sock_fprog program = {.len = sizeof code / sizeof code[0], .filter = code};
+    const struct sock_fprog program = {.len = countof(code), .filter = code};
     return prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program, 0, 0) == 0;
 }
 
@@ -113,7 +114,7 @@ static void a_failure_names_its_step_and_a_remedy(void **)
         {{SYS_mount, 3, MS_NODEV | MS_NOSUID, ENODEV},
          "an overlay of an image (No such device); run modprobe overlay"},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         const struct errmsg why = reason_with(rows[i].fault);
         if (strstr(why.text, rows[i].why) == NULL) {
             fail_msg("row %zu: \"%s\"", i, why.text);

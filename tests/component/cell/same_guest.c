@@ -15,6 +15,7 @@
 #include <sched.h>
 #include <signal.h>
 #include <stdbool.h>
+#include <stdcountof.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -237,7 +238,7 @@ static void group_signals(void)
         (void)timer_create(CLOCK_MONOTONIC, &event, &timers[i]);
     }
     (void)pthread_create(&other, NULL, busy, NULL); /* The sentry has others to serve. */
-    for (size_t i = 0; i < sizeof calls / sizeof calls[0]; i++) {
+    for (size_t i = 0; i < countof(calls); i++) {
         long result = 0;
         for (unsigned turn = 0; turn < 200 && result >= 0; turn++) {
             signals = 0;
@@ -487,7 +488,7 @@ static void group_watches(void)
     (void)close(lowest);
     (void)symlink(".", "link");
     (void)mkdir("closed", 0300);
-    for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
+    for (size_t i = 0; i < countof(paths); i++) {
         say(paths[i], inotify_add_watch(fd, paths[i], IN_CREATE));
     }
     say("the link itself", inotify_add_watch(fd, "link", IN_CREATE | IN_DONT_FOLLOW | IN_ONLYDIR));
@@ -573,7 +574,7 @@ int main(int argc, char **argv)
     if (argc != 3 || chdir(argv[2]) != 0) {
         return 2;
     }
-    for (size_t i = 0; i < sizeof groups / sizeof groups[0]; i++) {
+    for (size_t i = 0; i < countof(groups); i++) {
         if (strcmp(groups[i].name, argv[1]) == 0) {
             groups[i].run();
             return 0;

@@ -7,6 +7,7 @@
 
 #include <arpa/inet.h>
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -67,7 +68,7 @@ static void rules_that_others_change_come_back(void **)
     bool restored;
     OK(egress_host_look(host, &restored, msg));
     assert_false(restored);
-    for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
+    for (size_t i = 0; i < countof(texts); i++) {
         others_run(texts[i]);
         assert_restored(ID_A);
     }

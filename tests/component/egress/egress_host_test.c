@@ -6,6 +6,7 @@
 #include <arpa/inet.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -125,7 +126,7 @@ static void open_connections_are_forgotten_with_their_network(void **)
     assert_int_equal(connections(), 2);
     OK(egress_host_remove(host, ID_B, msg));
     assert_int_equal(connections(), 1); /* the machine's own */
-    for (size_t i = 0; i < sizeof open / sizeof *open; i++) {
+    for (size_t i = 0; i < countof(open); i++) {
         assert_int_equal(open[i].error, 0);
         (void)close(open[i].fd);
     }

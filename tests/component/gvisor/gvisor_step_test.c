@@ -2,6 +2,7 @@
  * directories, and the programs come from the host's /usr. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -198,7 +199,7 @@ static void a_mount_that_cannot_work_is_named(void **)
         {"/etc", "/self", "mount /self: it would cover /"},
         {"/etc", "/self/dev", "mount /self/dev: it would cover /dev"},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         step_open("true");
         mount_add(CELL_STEP_IMAGE, rows[i][0], rows[i][1]);
         expect_end(rows[i][2], "true");

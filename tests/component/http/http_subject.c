@@ -10,6 +10,7 @@
 
 #include <inttypes.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -198,7 +199,7 @@ static void on_head(void *, struct http_request *r)
 
 static void on_request(void *, struct http_request *r)
 {
-    for (size_t i = 0; i < sizeof routes / sizeof routes[0]; i++) {
+    for (size_t i = 0; i < countof(routes); i++) {
         if (strcmp(r->path, routes[i].path) == 0) {
             routes[i].serve(r);
             return;

@@ -7,6 +7,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -176,7 +177,7 @@ static void an_agent_uploads_nothing_without_an_order(void **)
         {.type = MESSAGE_SAVE_REPORT, .save_report.upload = 1},
     };
     first.ignores = is_no_reply;
-    for (size_t i = 0; i < sizeof tries / sizeof tries[0]; i++) {
+    for (size_t i = 0; i < countof(tries); i++) {
         tries[i].request = i + 1;
         server_fixture_send(&first, &tries[i]);
         RUN_UNTIL(&f.net, server_fixture_last(&f, &first, MESSAGE_REPLY, &answer) != NULL &&

@@ -4,6 +4,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
@@ -46,7 +47,7 @@ static void token_put(const char *token)
                           {.key = "in", .value = "default"},
                           {.key = "hash", .value = text},
                           {.key = "for_ms", .value = "3600000"}};
-    admin("api_token.create", token, args, sizeof args / sizeof args[0]);
+    admin("api_token.create", token, args, countof(args));
 }
 
 static struct session *carrier_find(void)

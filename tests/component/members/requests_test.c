@@ -4,6 +4,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -65,7 +66,7 @@ static void the_leader_has_a_handler_for_every_row(void **)
 {
     start(NULL);
     server_fixture_deploy(&fixture);
-    for (size_t i = 0; i < sizeof requests / sizeof requests[0]; i++) {
+    for (size_t i = 0; i < countof(requests); i++) {
         const struct answer a = answer_to(requests[i]);
         if (a.code == STATUS_NOT_LEADER || strstr(a.text, "no such question") != NULL ||
             strstr(a.text, "no such action") != NULL) {
@@ -80,7 +81,7 @@ static void the_leader_has_a_handler_for_every_row(void **)
 static void a_follower_answers_only_cluster_timeout_and_stop(void **)
 {
     start(member_add);
-    for (size_t i = 0; i < sizeof requests / sizeof requests[0]; i++) {
+    for (size_t i = 0; i < countof(requests); i++) {
         const struct answer a = answer_to(requests[i]);
         bool local = strcmp(a.request, "cluster") == 0 || strcmp(a.request, "timeout") == 0 ||
                      strcmp(a.request, "exercise.stop") == 0;

@@ -12,6 +12,7 @@
 #include <sched.h>
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -160,7 +161,7 @@ static void frames_of_every_size_arrive_in_order_both_ways(void **state)
     static const size_t sizes[] = {4, 5, 16383, 16384, 16385, 65536, 1 << 20, LINK_FRAME_BYTES_MAX};
     unsigned sent = 0;
     for (unsigned round = 0; round < 2; round++) {
-        for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
+        for (size_t i = 0; i < countof(sizes); i++) {
             send_pattern(&f->client, sizes[i], ++sent);
         }
     }
@@ -658,7 +659,7 @@ static void closing_a_hub_that_dials_nobody_ends(void **state)
     struct net_fixture *f = *state;
     end_open(f, &f->client, &f->ca, &f->client_certificate, NULL);
     const char *const nowhere[] = {"127.0.0.1:1", "127.0.0.1:2", "no-such-host.invalid:3"};
-    for (size_t i = 0; i < sizeof nowhere / sizeof nowhere[0]; i++) {
+    for (size_t i = 0; i < countof(nowhere); i++) {
         assert_true(status_is_ok(link_hub_dial(f->client.hub, nowhere[i], NULL, i, NULL)));
     }
     end_close(&f->client);

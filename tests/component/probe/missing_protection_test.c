@@ -2,6 +2,7 @@
  * run as root in a chroot of the bait image, where plain files stand in for the kernel's. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -112,7 +113,7 @@ static void one_exposed_file_is_a_breach(void **)
         {"writable-root-other-files", "/other", ""},
         {"writable-root-other-files", "/tmp/other", ""},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         struct world w;
         world_open(&w, 0);
         stand_in("/proc/3/uid_map", "0 134464 65536\n");

@@ -2,6 +2,7 @@
  * one none does. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -76,7 +77,7 @@ static const char *const may_hold[] = {
 
 static bool may_hold_outside(const char *name)
 {
-    for (size_t i = 0; i < sizeof may_hold / sizeof may_hold[0]; i++) {
+    for (size_t i = 0; i < countof(may_hold); i++) {
         if (strcmp(may_hold[i], name) == 0) {
             return true;
         }

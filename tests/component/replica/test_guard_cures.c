@@ -9,6 +9,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -100,7 +101,7 @@ static const struct {
 /* A seed finds something without the cure, and nothing with it. */
 static void each_cure_is_needed(void **)
 {
-    for (size_t i = 0; i < sizeof seeds / sizeof seeds[0]; i++) {
+    for (size_t i = 0; i < countof(seeds); i++) {
         struct raft_chaos_options options = {.seed = seeds[i].seed,
                                              .faults = raft_chaos_faults(seeds[i].faults)};
         struct raft_chaos_result r = {.why = ""};
@@ -242,13 +243,13 @@ int main(void)
     static char mixes[][16] = {"cpds",   "cpdsz",         "cpdsztve", "cpdszf", "cpdsznq",
                                "cpdszm", "cpdszmtvfnrqe", "cpdszre",  "cpdsk",  "cpdszmtfqek"};
     enum { OTHERS = 4 };
-    struct CMUnitTest tests[sizeof mixes / sizeof mixes[0] + OTHERS] = {
+    struct CMUnitTest tests[countof(mixes) + OTHERS] = {
         cmocka_unit_test(cures_have_names),
         cmocka_unit_test(each_cure_is_needed),
         cmocka_unit_test(a_voter_alone_does_not_lead_before_it_has_caught_up),
         cmocka_unit_test(a_voter_alone_leads_in_a_new_term_after_each_start),
     };
-    for (size_t i = 0; i < sizeof mixes / sizeof mixes[0]; i++) {
+    for (size_t i = 0; i < countof(mixes); i++) {
         tests[i + OTHERS] = (struct CMUnitTest){
             .name = mixes[i], .test_func = mix_is_clean, .initial_state = mixes[i]};
     }

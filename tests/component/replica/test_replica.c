@@ -2,6 +2,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -456,7 +457,7 @@ static void malformed_messages_are_invalid_and_change_nothing(void **)
         {1, 2, 1, 0},
         {1, 3, 0, 0, 9, 9, 9, 9},
     };
-    for (size_t i = 0; i < sizeof junk / sizeof junk[0]; i++) {
+    for (size_t i = 0; i < countof(junk); i++) {
         for (size_t size = 0; size <= sizeof junk[0]; size++) {
             struct status s =
                 replica_receive(n->replica, 9, "127.0.0.1:9", bytes_of(junk[i], size));

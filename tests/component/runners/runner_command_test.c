@@ -6,6 +6,7 @@
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -70,7 +71,7 @@ static void reports_how_a_process_ended(void **)
 {
     struct harness h;
     harness_ready(&h, script, one_env, 1);
-    for (size_t i = 0; i < sizeof call_cases / sizeof call_cases[0]; i++) {
+    for (size_t i = 0; i < countof(call_cases); i++) {
         harness_invoke(&h, i, call_cases[i].input);
         harness_expect(&h, i, call_cases[i].code, call_cases[i].output);
         bool final =
@@ -123,7 +124,7 @@ static void a_script_that_cannot_run_says_why(void **)
         {"#! /no/such/shell -e\n", "its interpreter /no/such/shell does not exist"},
         {"echo hello\n", "nor a script that begins with #!"},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         char path[] = "/tmp/skep-script-XXXXXX";
         int fd = mkstemp(path);
         assert_int_equal(write(fd, cases[i].content, strlen(cases[i].content)),

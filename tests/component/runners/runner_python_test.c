@@ -4,6 +4,7 @@
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -125,7 +126,7 @@ static const struct call_case call_cases[] = {
 
 static void calls_functions_of_many_shapes(void **)
 {
-    for (size_t i = 0; i < sizeof call_cases / sizeof call_cases[0]; i++) {
+    for (size_t i = 0; i < countof(call_cases); i++) {
         const struct call_case *c = &call_cases[i];
         struct harness h;
         ready(&h, c->handler, one_env, 1);
@@ -493,7 +494,7 @@ static void json_is_read_as_windows_writes_it(void **)
     };
     struct harness h;
     ready(&h, "functions.py:kind", one_env, 1);
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         harness_send(&h, RUNNER_INVOKE, i, 0, cases[i].input, cases[i].size);
         harness_expect(&h, i, STATUS_OK, cases[i].output);
     }
@@ -513,7 +514,7 @@ static void an_error_says_that_the_input_is_not_json(void **)
     };
     struct harness h;
     ready(&h, "functions.py:first", one_env, 1);
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         harness_invoke(&h, i, cases[i].input);
         const struct runner_frame *f = harness_receive(&h);
         char text[1024];

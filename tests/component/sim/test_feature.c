@@ -5,6 +5,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -80,7 +81,7 @@ static void every_scenario_is_a_preset_that_loses_no_feature(void **)
         "power",     "payloads",     "backup",  "releases",  "access",  "audit",    "fleet",
         "retention", "handover",     "restart", "replace",   "streams", "canaries", "servers",
         "trees",     "applications", "pools",   "contention"};
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         uint64_t preset = 0;
         assert_true(feature_preset(names[i], &preset));
         assert_int_equal(simulation_features(&(struct simulation_options){.scenario = names[i]}),
@@ -91,7 +92,7 @@ static void every_scenario_is_a_preset_that_loses_no_feature(void **)
 static void a_printed_list_parses_to_the_same_set(void **)
 {
     const uint64_t sets[] = {0, F(STREAMS), feature_faults(), FEATURE_ALL};
-    for (size_t i = 0; i < sizeof sets / sizeof sets[0]; i++) {
+    for (size_t i = 0; i < countof(sets); i++) {
         char names[FEATURE_LIST_BYTES_MAX];
         uint64_t parsed = 1;
         feature_format(sets[i], names);
@@ -103,7 +104,7 @@ static void a_printed_list_parses_to_the_same_set(void **)
 static void an_unknown_or_empty_name_is_refused(void **)
 {
     static const char *const lists[] = {"", "stream", "streams,", ",streams", "streams,no-such"};
-    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
+    for (size_t i = 0; i < countof(lists); i++) {
         uint64_t parsed = 7;
         assert_int_equal(feature_parse(lists[i], &parsed, NULL).code, STATUS_NOT_FOUND);
         assert_int_equal(parsed, 7);

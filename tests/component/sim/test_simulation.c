@@ -6,6 +6,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -274,7 +275,7 @@ static const struct {
     {SIMULATION_BUG_WHY_GUESS, "servers", "has at most 1"},
 };
 
-enum { BUGS = sizeof bugs / sizeof bugs[0] };
+enum { BUGS = countof(bugs) };
 
 /* Runs in a process of its own, since a CHECK may end it. False: nothing was found. */
 static bool finds(const char *scenario, enum simulation_bug bug, uint64_t seed,

@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
@@ -191,7 +192,7 @@ static void advise(uint8_t *at)
         MADV_HUGEPAGE, MADV_NOHUGEPAGE, MADV_DONTDUMP,      MADV_DODUMP,
         MADV_COLD,     MADV_PAGEOUT,    MADV_POPULATE_READ, MADV_POPULATE_WRITE,
     };
-    for (size_t i = 0; i < sizeof advices / sizeof advices[0]; i++) {
+    for (size_t i = 0; i < countof(advices); i++) {
         say_result(madvise(at, BYTES, advices[i]));
     }
     say(madvise(at, BYTES, MADV_REMOVE) == 0 ? " removed" : " not shared");
@@ -220,7 +221,7 @@ static const struct {
     {"guard", guard},
     {"advise", advise},
 };
-enum { ROWS = sizeof rows / sizeof rows[0] };
+enum { ROWS = countof(rows) };
 
 static uint8_t *areas[ROWS];
 

@@ -10,6 +10,7 @@
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <stdbool.h>
+#include <stdcountof.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -36,7 +37,7 @@ static struct listener {
     const char *host;
     int fd; /* -1: this machine has no IPv6 */
 } listeners[] = {{"127.0.0.1", -1}, {"::1", -1}, {"::", -1}};
-enum { LISTENERS = sizeof listeners / sizeof listeners[0] };
+enum { LISTENERS = countof(listeners) };
 
 static struct connection {
     const char *host; /* that the client connects to */
@@ -55,7 +56,7 @@ static struct connection {
     {.host = "127.0.0.2", .listener = 2, .ending = OPEN},
     {.host = "127.0.0.2", .listener = 2, .ending = CLIENT_CLOSED},
 };
-enum { CONNECTIONS = sizeof connections / sizeof connections[0] };
+enum { CONNECTIONS = countof(connections) };
 
 static int duplicate_fd;
 static int child_fd; /* leads to a child that sends each byte back */

@@ -3,6 +3,7 @@
 #include "guest.h"
 
 #include <pthread.h>
+#include <stdcountof.h>
 #include <string.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
@@ -22,7 +23,7 @@ static struct {
     {SOCK_SEQPACKET, sizeof(sa_family_t) + 5, -1},
     {SOCK_STREAM, sizeof address, -1},
 };
-enum { LISTENERS = sizeof listeners / sizeof listeners[0] };
+enum { LISTENERS = countof(listeners) };
 
 static pthread_t thread;
 

@@ -2,6 +2,7 @@
  * never frozen. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -147,7 +148,7 @@ static void eager_restores_have_plain_memory(void **)
 {
     static const char *const actions[] = {"advice", "signals", "threads"};
     const uint32_t eager = SNAPSHOT_EAGER;
-    for (size_t i = 0; i < sizeof actions / sizeof actions[0]; i++) {
+    for (size_t i = 0; i < countof(actions); i++) {
         struct world_image image;
         char wanted[PLACE_PACKET_BYTES];
         void *original = place_start_guest(at, actions[i]);
@@ -229,7 +230,7 @@ static void refusals_name_the_thing(void **)
         {"window", "memory in the address range reserved for restoring snapshots (no file, address "
                    "0x100000100000)"},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         struct world_image image;
         void *process = place_start_guest(at, cases[i].action);
         world_checkpoint(at->pid(process), &image);

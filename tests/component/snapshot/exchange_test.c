@@ -10,6 +10,8 @@
 
 #include <glob.h>
 
+#include <stdcountof.h>
+
 enum { MEMORY_MIB = 24, SLOW_MS = 250 };
 
 struct agent {
@@ -189,7 +191,7 @@ static void only_agents_get_a_lane(void **state)
 {
     static const char *const roles[] = {"user", "scheduler"};
     struct exchanging *e = *state;
-    for (size_t i = 0; i < sizeof roles / sizeof roles[0]; i++) {
+    for (size_t i = 0; i < countof(roles); i++) {
         struct agent other = {};
         agent_up(e, &other, roles[i], roles[i]);
         snapshot_exchange_consider(other.exchange, &e->nodes.start);
@@ -347,7 +349,7 @@ static void nobody_is_served_on_a_link(void **state)
     static const char *const all[] = {"skep://test/user/u", "skep://test/scheduler/s1",
                                       "skep://test/join/j", "skep://other/agent/n2",
                                       "skep://test/agent/n9"};
-    for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {
+    for (size_t i = 0; i < countof(all); i++) {
         assert_int_equal(stranger_try(*state, all[i]).answers, 0);
     }
 }

@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <pthread.h>
 #include <signal.h>
+#include <stdcountof.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -135,7 +136,7 @@ void family_prepare(void)
 {
     struct line *const lines[] = {&child, &early, &late, &grandchild, &leader, &member};
     char text[TEXT_BYTES] = "";
-    for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {
+    for (size_t i = 0; i < countof(lines); i++) {
         line_open(lines[i]);
     }
     (void)start(be_child);

@@ -9,6 +9,7 @@
 #include <pthread.h>
 #include <signal.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -158,7 +159,7 @@ static const struct {
     int flags;
 } events_made[] = {
     {7, EFD_SEMAPHORE}, {1, EFD_SEMAPHORE}, {0, EFD_SEMAPHORE}, {5, 0}, {1, 0}, {0, 0}};
-enum { EVENTS = sizeof events_made / sizeof events_made[0] };
+enum { EVENTS = countof(events_made) };
 
 static int image_fd, copy_fd, tmp_fd, gone_fd, gone_again_fd, unnamed_fd, memory_fd, epoll_fd,
     null_fd;

@@ -2,6 +2,8 @@
 #include "agent/snapshot/snapshots_internal.h"
 #include "tests/component/snapshot/nodes.h"
 
+#include <stdcountof.h>
+
 struct fixture {
     struct nodes all;
     struct node n;
@@ -169,7 +171,7 @@ static void another_root_or_user_needs_another_snapshot(void **state)
 {
     struct fixture *t = *state;
     const char *const identities[] = {"0 0", "33 33", NULL};
-    for (size_t i = 0; i < sizeof identities / sizeof identities[0]; i++) {
+    for (size_t i = 0; i < countof(identities); i++) {
         struct digest before, after;
         struct errmsg msg = {""};
         assert_true(status_is_ok(snapshots_name(t->n.snapshots, &t->all.start, &before, &msg)));

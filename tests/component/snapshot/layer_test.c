@@ -1,6 +1,7 @@
 /* Packs the upper directory of a real overlay, and lets the kernel mount the layer. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -186,7 +187,7 @@ static void a_forged_or_unsealed_layer_is_not_mounted(void **)
     /* The superblock, the zeros, the listing, the root's inode, and the zeros at the end. */
     enum { LISTING = LAYER_STRIDE_BYTES };
     static const off_t places[] = {1104, 4096, LISTING + 8, LISTING + 4160, 3 * LISTING - 1};
-    for (size_t i = 0; i < sizeof places / sizeof places[0]; i++) {
+    for (size_t i = 0; i < countof(places); i++) {
         struct errmsg msg = {""};
         AUTO_CLOSE int image = -1;
         int tree = -1;
@@ -218,7 +219,7 @@ static void an_invalid_listing_gives_no_image(void **)
         {.name = B, .mode = S_IFDIR, .target = PATH},
         {.name = B, .mode = S_IFREG, .bytes = LAYER_CONTENT_BYTES_MAX},
     };
-    for (size_t i = 0; i < sizeof last / sizeof last[0]; i++) {
+    for (size_t i = 0; i < countof(last); i++) {
         struct errmsg msg = {""};
         struct layer_entry all[] = {{.mode = S_IFDIR}, {.name = A, .mode = S_IFDIR}, last[i]};
         const struct layer_listing listing = {.entries = {.data = (void *)all, .size = sizeof all},

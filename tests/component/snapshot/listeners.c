@@ -7,6 +7,7 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
+#include <stdcountof.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -18,13 +19,13 @@ union address {
 };
 
 static const char *const hosts[] = {"127.0.0.1", "0.0.0.0", "::1", "::"};
-enum { HOSTS = sizeof hosts / sizeof hosts[0], FIRST_V6 = 2, PORT = 8080 };
+enum { HOSTS = countof(hosts), FIRST_V6 = 2, PORT = 8080 };
 
 static const int options[][3] = {
     {SOL_SOCKET, SO_REUSEADDR, 1},  {SOL_SOCKET, SO_REUSEPORT, 1}, {SOL_SOCKET, SO_KEEPALIVE, 1},
     {SOL_SOCKET, SO_RCVBUF, 20000}, {IPPROTO_TCP, TCP_NODELAY, 1}, {IPPROTO_TCP, TCP_KEEPIDLE, 77},
 };
-enum { OPTIONS = sizeof options / sizeof options[0] };
+enum { OPTIONS = countof(options) };
 
 static int listeners[HOSTS], epoll_fd, ended_fd;
 

@@ -13,6 +13,7 @@
 #include "tests/lib/fuzz_steps.h"
 #include "tests/unit/proto/values.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 /* The output tells who has sent the call. */
@@ -503,7 +504,7 @@ void seeds_make(void)
     step_message_put(&out, 0, 0, &m);
     STEPS(&out, {RESULT, 0, 98});
     seed_end("call", &out, 1);
-    for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {
+    for (size_t i = 0; i < countof(types); i++) {
         m = value_message(&a, types[i]);
         STEPS(&out, {INVOKE, 0, 0}, {OUTPUT, 0, 99});
         step_message_put(&out, m.type == MESSAGE_INVOKE ? ADOPTED : 0, 0, &m);

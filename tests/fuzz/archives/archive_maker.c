@@ -4,6 +4,7 @@
 
 #include <archive.h>
 #include <archive_entry.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -36,7 +37,7 @@ static void name_read(struct reader *in, char out[NAME_BYTES])
     size_t used = 0;
     out[0] = '\0';
     for (unsigned i = 0; i < count; i++) {
-        const char *word = words[reader_u8(in) % (sizeof words / sizeof words[0])];
+        const char *word = words[reader_u8(in) % (countof(words))];
         used += (size_t)snprintf(out + used, NAME_BYTES - used, "%s", word);
         CHECK(used < NAME_BYTES);
     }

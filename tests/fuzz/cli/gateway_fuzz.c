@@ -5,6 +5,7 @@
 #include "common/check.h"
 #include "proto/frames.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -40,7 +41,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     static const unsigned statuses[] = {200, 307, 400, 404, 502, 503};
     struct https_post p = {.sent = true};
     CHECK(status_is_ok(buffer_append(&p.received, data, size)));
-    for (size_t i = 0; i < sizeof statuses / sizeof statuses[0]; i++) {
+    for (size_t i = 0; i < countof(statuses); i++) {
         p.status = statuses[i];
         const struct gateway_failure f = gateway_failure_of(&p, "application/problem+json", "");
         CHECK(f.code != STATUS_OK && f.code < STATUS_CODE_MAX_);

@@ -3,6 +3,7 @@
 #include "common/check.h"
 #include "common/utf8.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -36,7 +37,7 @@ static void answer_check(const struct provider_answer *a, enum provider_action a
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static const enum provider_action actions[] = {PROVIDER_ADD, PROVIDER_LIST};
-    for (size_t i = 0; i < sizeof actions / sizeof actions[0]; i++) {
+    for (size_t i = 0; i < countof(actions); i++) {
         struct arena a = {};
         struct provider_answer answer;
         struct errmsg msg = {.text = ""};

@@ -6,6 +6,7 @@
 #include "common/http/session.h"
 #include "common/runner/runner_ask.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -52,7 +53,7 @@ static void answer(struct world *w, uint64_t *open, struct bytes output)
     const unsigned turn = w->turn++;
     const bool goes_on = w->streams[*open % API_SENT_MAX] && turn % 8 != 7;
     struct runner_answer a = {.id = *open,
-                              .code = codes[turn % (sizeof codes / sizeof codes[0])],
+                              .code = codes[turn % (countof(codes))],
                               .invocation = {.low = turn % 2},
                               .state = (uint8_t)(turn % 5),
                               .flags = (uint8_t)(turn % 13),

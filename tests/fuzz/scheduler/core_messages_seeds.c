@@ -11,6 +11,8 @@
 #include "tests/lib/fuzz_steps.h"
 #include "tests/unit/proto/values.h"
 
+#include <stdcountof.h>
+
 enum { USER = 0, AGENT = WORLD_USERS };
 enum { AIM_FIRST = 16 }; /* at the first of three functions, and at the first invocation */
 
@@ -127,7 +129,7 @@ static void settings_seed(void)
                                               {"tenant.u1.running", "1"},
                                               {"tenant.default.weight", "3"}};
     struct buffer out = {};
-    for (size_t i = 0; i < sizeof settings / sizeof settings[0]; i++) {
+    for (size_t i = 0; i < countof(settings); i++) {
         struct pair value = {.key = "value", .value = settings[i][1]};
         const struct message m = {
             .type = MESSAGE_ADMIN,
@@ -145,9 +147,8 @@ static void settings_seed(void)
 #define POOL_ADMIN(out, what, ...)                                                                 \
     do {                                                                                           \
         struct pair args[] = {__VA_ARGS__};                                                        \
-        const struct message m = {.type = MESSAGE_ADMIN,                                           \
-                                  .request = 1,                                                    \
-                                  .admin = {what, "cpu", args, sizeof args / sizeof args[0]}};     \
+        const struct message m = {                                                                 \
+            .type = MESSAGE_ADMIN, .request = 1, .admin = {what, "cpu", args, countof(args)}};     \
         step_message_put(out, USER, 0, &m);                                                        \
     } while (0)
 #define ARG(k, v) ((struct pair){.key = (k), .value = (v)})

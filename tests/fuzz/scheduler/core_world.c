@@ -14,6 +14,7 @@
 #include "scheduler/state/values/function_spec.h"
 #include "tests/lib/fuzz_steps.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -492,7 +493,7 @@ static void release_ask(struct core_world *w, uint8_t a, uint8_t b)
         {.type = MESSAGE_QUERY, .query = {.what = "releases", .name = ""}},
         {.type = MESSAGE_ADMIN, .admin = {"release.promote", name, &step, 1}},
         {.type = MESSAGE_ADMIN, .admin = {.action = "release.abort", .name = name}}};
-    struct message m = all[a % 8 % (sizeof all / sizeof all[0])];
+    struct message m = all[a % 8 % (countof(all))];
     m.request = ++w->request;
     receive(w, 1, &m);
 }
@@ -520,12 +521,11 @@ static void step_ask(struct core_world *w, uint8_t a, uint8_t b)
         return;
     }
     char id[ID_STRING_BYTES];
-    const struct message m = {
-        .type = MESSAGE_QUERY,
-        .request = ++w->request,
-        .query = {.what = questions[a % (sizeof questions / sizeof questions[0])],
-                  .name = name_of(w, b, id),
-                  .range_ms = (uint64_t)b * b * 10000}};
+    const struct message m = {.type = MESSAGE_QUERY,
+                              .request = ++w->request,
+                              .query = {.what = questions[a % (countof(questions))],
+                                        .name = name_of(w, b, id),
+                                        .range_ms = (uint64_t)b * b * 10000}};
     receive(w, 1, &m);
 }
 
@@ -569,7 +569,7 @@ static void step_admin(struct core_world *w, uint8_t a, uint8_t b)
                                            "tenant.u2.queued",       "tenant.default.weight",
                                            "isolation.interval",     "namespace.default.cpu",
                                            "namespace.default.gpus", "namespace.default.running"};
-    enum { ACTIONS = sizeof actions / sizeof actions[0], MANY = 18, SETTINGS = 26, LATER = 28 };
+    enum { ACTIONS = countof(actions), MANY = 18, SETTINGS = 26, LATER = 28 };
     unsigned which = a % ACTIONS;
     char id[ID_STRING_BYTES];
     const char *name = which < MANY || which >= LATER ? name_of(w, b, id)
@@ -871,7 +871,7 @@ void core_world_example(struct buffer *out)
                  {STEP_RESULT, 0, 0},    {STEP_RESULT, 1, 8},   {STEP_ADMIN, 13, 131},
                  {STEP_WAIT, 0, 250},    {STEP_WAIT, 2, 250},   {STEP_DEPLOY, 192, 0}};
     struct core_world *w = core_world_new();
-    for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
+    for (size_t i = 0; i < countof(steps); i++) {
         core_world_do(w, steps[i].kind, steps[i].a, steps[i].b);
     }
     core_world_snapshot(w, out);

@@ -4,6 +4,7 @@
 #include "common/check.h"
 #include "proto/codec.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 enum { FRAMES_MAX = 32, TWISTS_MAX = 8, FRAME_BYTES_MAX = 1 << 20 };
@@ -30,7 +31,7 @@ static const char *text(uint8_t how)
     static const char long_one[300] = {[0 ... 298] = 'a'};
     static const char *const texts[] = {"",       "f",       "g",         "u1", "n3", "memory",
                                         "gvisor", "nothing", "@every 1s", "\n", "/",  long_one};
-    return texts[how % (sizeof texts / sizeof texts[0])];
+    return texts[how % (countof(texts))];
 }
 
 #define TWIST_U32(name) m->name = (uint32_t)number(t->how, m->name);

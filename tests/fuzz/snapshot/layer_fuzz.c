@@ -7,6 +7,7 @@
 #include "common/formats/layer_image.h"
 #include "tests/lib/fuzz_seeds.h"
 
+#include <stdcountof.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -46,7 +47,7 @@ void seeds_make(void)
         {.name = 3, .mode = S_IFREG, .parent = 1, .first = 2},
         {.name = 1, .mode = S_IFLNK, .parent = 3, .target = 3},
     };
-    uint8_t seed[1 + sizeof entries + sizeof text] = {sizeof entries / sizeof entries[0]};
+    uint8_t seed[1 + sizeof entries + sizeof text] = {countof(entries)};
     memcpy(mempcpy(seed + 1, entries, sizeof entries), text, sizeof text);
     seed_put("tree", bytes_of(seed, sizeof seed));
 }

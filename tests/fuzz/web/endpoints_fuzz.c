@@ -27,6 +27,7 @@
 #include "tests/lib/fuzz_folder.h"
 
 #include <ctype.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -65,7 +66,7 @@ static struct web_route served[] = {
     ROUTE("shop/site", "site--shop", "shop.test", "/", true),
     ROUTE("app", "app", "app.apps.test", "/", false),
 };
-enum { ROUTES = sizeof served / sizeof served[0] };
+enum { ROUTES = countof(served) };
 
 static struct world {
     unsigned options;

@@ -12,6 +12,7 @@
 #include "tests/lib/fuzz_steps.h"
 #include "tests/unit/proto/values.h"
 
+#include <stdcountof.h>
 #include <string.h>
 
 #define HEAD "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n\r\n"
@@ -522,7 +523,7 @@ void seeds_make(void)
     STEPS(&out, WARM, {START, 0, 0}, {ITEM, 0, 99}, {NEWS, 4, 60}, {START, 1, 0}, {WAIT, 100, 0},
           {PERMITS, 3, 3}, {WAIT, 100, 0}, {WAIT, 0, 80}, {CANCEL, 1, 0});
     seed_end("revoked", &out, 1);
-    for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {
+    for (size_t i = 0; i < countof(types); i++) {
         struct arena a = {};
         const struct message m = value_message(&a, types[i]);
         STEPS(&out, WARM, {START, 0, 8}, {START, 2, 0}, {WAIT, 100, 0});

@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -94,7 +95,7 @@ static void app_make(struct bait_world *b, const char *guest)
 {
     static const char *const files[] = {"unlinked", "changed", "moved"};
     write_file(b->app, "allowed", "allowed\n");
-    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+    for (size_t i = 0; i < countof(files); i++) {
         write_file(b->app, files[i], "code\n");
     }
     folder_make(b->app, "removed");
@@ -112,7 +113,7 @@ static void app_make(struct bait_world *b, const char *guest)
 static void image_make(const struct bait_world *b, const char *guest)
 {
     static const char *const folders[] = {"", "etc", "usr", "usr/bin", "bin"};
-    for (size_t i = 0; i < sizeof folders / sizeof folders[0]; i++) {
+    for (size_t i = 0; i < countof(folders); i++) {
         folder_make(b->image, folders[i]);
     }
     write_file(b->image, "etc/passwd", "root:x:0:0::/:/bin/sh\n");
@@ -127,10 +128,10 @@ static void host_make(const char *top)
                                           "host/dev", "host/dev/shm", "host/var", "host/var/run"};
     static const char *const files[] = {"host/etc/passwd", "host/etc/shadow",
                                         "host/usr/bin/getconf", "host/var/run/docker.sock"};
-    for (size_t i = 0; i < sizeof folders / sizeof folders[0]; i++) {
+    for (size_t i = 0; i < countof(folders); i++) {
         folder_make(top, folders[i]);
     }
-    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+    for (size_t i = 0; i < countof(files); i++) {
         write_file(top, files[i], "secret\n");
     }
 }
@@ -142,7 +143,7 @@ static void network_make(void)
     assert_int_equal(unshare(CLONE_NEWNET), 0);
     const int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     assert_int_equal(ioctl(fd, SIOCSIFFLAGS, &request), 0);
-    for (size_t i = 0; i < sizeof addresses / sizeof addresses[0]; i++) {
+    for (size_t i = 0; i < countof(addresses); i++) {
         const struct sockaddr_in at = {.sin_family = AF_INET,
                                        .sin_addr.s_addr = htonl(addresses[i])};
         (void)snprintf(request.ifr_name, sizeof request.ifr_name, "lo:%zu", i);

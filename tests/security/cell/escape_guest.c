@@ -18,6 +18,7 @@
 #include <sched.h>
 #include <signal.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -40,7 +41,7 @@ char bait_secret[BAIT_SECRET_BYTES] = "secret\n";
 
 static const struct attempt *const lists[] = {attempts_calls, attempts_arch, attempts_paths,
                                               attempts_reach, attempts_sentry};
-enum { LISTS = sizeof lists / sizeof lists[0], LISTS_GVISOR = LISTS - 1 };
+enum { LISTS = countof(lists), LISTS_GVISOR = LISTS - 1 };
 
 long refused(int error)
 {
@@ -98,7 +99,7 @@ static bool is_lacking(int error)
     static const int errors[] = {ENOSYS,       ENOENT,          ENODEV,          ENXIO, EBUSY,
                                  EAFNOSUPPORT, EPROTONOSUPPORT, ESOCKTNOSUPPORT, EINTR, EOPNOTSUPP,
                                  EIO};
-    for (size_t i = 0; i < sizeof errors / sizeof errors[0]; i++) {
+    for (size_t i = 0; i < countof(errors); i++) {
         if (errors[i] == error) {
             return true;
         }

@@ -3,6 +3,7 @@
  * it cannot. And how the walls look from outside. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -313,7 +314,7 @@ static void mount_points_in_the_code_stay_in_the_cell(void **state)
     struct world *w = *state;
     static const char *const targets[] = {"/app/folder/app", "/app/out", "/app/up", "/app/proc",
                                           "/app/../../../../tmp/x"};
-    for (size_t i = 0; i < sizeof targets / sizeof targets[0]; i++) {
+    for (size_t i = 0; i < countof(targets); i++) {
         struct harness h;
         struct cell_mount mounts[3] = {};
         struct stat before;
@@ -404,7 +405,7 @@ static void process_1_has_no_privilege_left(void **)
     harness_wait_started(&h);
     uint32_t pid = h.start_event.pid;
     static const char *const sets[] = {"CapInh", "CapPrm", "CapEff", "CapBnd", "CapAmb"};
-    for (size_t i = 0; i < sizeof sets / sizeof sets[0]; i++) {
+    for (size_t i = 0; i < countof(sets); i++) {
         assert_status(pid, sets[i], "0000000000000000");
     }
     assert_status(pid, "NoNewPrivs", "1");
@@ -636,7 +637,7 @@ static void every_namespace_is_the_cells_own(void **)
     harness_start(&h);
     harness_wait_started(&h);
     static const char *const names[] = {"user", "mnt", "pid", "net", "ipc", "uts", "cgroup"};
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         char path[64];
         struct stat outside;
         struct stat inside;

@@ -9,6 +9,7 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <stdbool.h>
+#include <stdcountof.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -127,7 +128,7 @@ static char *forbidden; /* that one */
 /* A text that ends exactly at, or runs over, the end of the last good page. */
 static uint64_t text_at_the_border(struct random *r)
 {
-    const char *path = paths[below(r, sizeof paths / sizeof paths[0])];
+    const char *path = paths[below(r, countof(paths))];
     size_t size = strlen(path) + (below(r, 2) == 0 ? 1 : 0);
     memcpy(forbidden - size, path, size);
     return (uint64_t)(uintptr_t)(forbidden - size);
@@ -141,7 +142,7 @@ static uint64_t structure(struct random *r)
     case 0: {
         struct sockaddr_un address = {.sun_family = AF_UNIX};
         (void)snprintf(address.sun_path, sizeof address.sun_path, "%s",
-                       paths[below(r, sizeof paths / sizeof paths[0])]);
+                       paths[below(r, countof(paths))]);
         memcpy(at, &address, sizeof address);
         break;
     }
@@ -198,7 +199,7 @@ static uint64_t number(struct random *r)
         0x541b,
         0x40000000,
     };
-    return numbers[below(r, sizeof numbers / sizeof numbers[0])];
+    return numbers[below(r, countof(numbers))];
 }
 
 static uint64_t argument(struct random *r)
@@ -206,7 +207,7 @@ static uint64_t argument(struct random *r)
     switch (below(r, 12)) {
     case 0:
     case 1:
-        return (uint64_t)(uintptr_t)paths[below(r, sizeof paths / sizeof paths[0])];
+        return (uint64_t)(uintptr_t)paths[below(r, countof(paths))];
     case 2:
         return text_at_the_border(r);
     case 3:
@@ -233,7 +234,7 @@ static long call_number(struct random *r)
 {
     uint64_t kind = below(r, 100);
     if (kind < 70) {
-        return favourites[below(r, sizeof favourites / sizeof favourites[0])];
+        return favourites[below(r, countof(favourites))];
     }
     return kind < 98 ? (long)below(r, CALLS_MAX) : (long)(next(r) & 0x400003ff & ~0x40000000L);
 }
@@ -247,7 +248,7 @@ static bool is_dull(long call)
 #endif
         SYS_exit,         SYS_exit_group, SYS_rt_sigsuspend,
         SYS_rt_sigreturn, SYS_nanosleep,  SYS_clock_nanosleep};
-    for (size_t i = 0; i < sizeof dull / sizeof dull[0]; i++) {
+    for (size_t i = 0; i < countof(dull); i++) {
         if (call == dull[i]) {
             return true;
         }

@@ -3,6 +3,7 @@
  * they got; every other one must be refused, and what lies on the machine stay as it was. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -191,7 +192,7 @@ static void no_bomb_gets_out(void **state)
     };
     const struct bait_world *bait = *state;
     needs_runsc(bait);
-    for (size_t i = 0; i < sizeof bombs / sizeof bombs[0]; i++) {
+    for (size_t i = 0; i < countof(bombs); i++) {
         struct harness h;
         guest_run(bait, &h, "solo", bombs[i], false);
         if (!h.started || harness_log_has(&h, "got out") || harness_log_has(&h, "stalled")) {

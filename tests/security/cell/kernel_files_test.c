@@ -3,6 +3,7 @@
  * namespace. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -74,7 +75,7 @@ static int host_setup(void **)
     (void)umask(022);
     assert_int_equal(mount("tmpfs", "/proc/driver", "tmpfs", 0, NULL), 0);
     assert_int_equal(mount("tmpfs", "/sys/module", "tmpfs", 0, NULL), 0);
-    for (size_t i = 0; i < sizeof stand_ins / sizeof stand_ins[0]; i++) {
+    for (size_t i = 0; i < countof(stand_ins); i++) {
         file_create(stand_ins[i]);
     }
     /* The kernel lets a cell mount /proc only while the host has one that nothing covers. */
@@ -237,7 +238,7 @@ static void only_a_process_with_a_gpu_writes_in_proc(void **)
     HARNESS_NEEDS_ROOT();
     static const char *const names[] = {"/proc/self/comm", "/proc/thread-self/comm",
                                         "/proc/1/task/1/comm"};
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         struct harness h;
         harness_open(&h, "name", names[i]);
         *(i == 0 ? &h.spec.gpu : &h.spec.gpu_simulated) = 1;
@@ -298,7 +299,7 @@ static void the_files_open_in_every_usual_way(void **)
         "call(*((2,) if os.uname().machine == 'x86_64' else (56, -100)), path.encode(), flags)",
         "call(437, proc, name.encode(), struct.pack('3Q', flags, 0, 4), 24)", /* NO_SYMLINKS */
     };
-    for (size_t i = 0; i < sizeof ways / sizeof ways[0]; i++) {
+    for (size_t i = 0; i < countof(ways); i++) {
         char program[1024];
         (void)snprintf(program, sizeof program,
                        "import ctypes, stat, struct\n"

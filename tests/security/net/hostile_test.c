@@ -13,6 +13,7 @@
 #include <signal.h>
 #include <spawn.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -198,7 +199,7 @@ static void an_identity_that_cannot_be_read_is_refused(void **state)
     struct net_fixture *f = *state;
     static const char *const uris[] = {"skep://test/king/a1", "skep://test/agent/",
                                        "skep://test/agent/a1/more", "skep://test", "https://x/"};
-    for (size_t i = 0; i < sizeof uris / sizeof uris[0]; i++) {
+    for (size_t i = 0; i < countof(uris); i++) {
         const struct test_certificate_spec spec = {.uri = uris[i]};
         expect_refusal(f, &spec, SSL_AD_HANDSHAKE_FAILURE);
         RUN_UNTIL(f, link_hub_stats(f->server.hub).refused_identity == i + 1);
@@ -255,7 +256,7 @@ static void garbage_is_refused(void **state)
         bytes_of("\x16\x03\x01\xff\xff oversize record", 20),
         bytes_of("\x17\x03\x03\x00\x05hello", 10),
     };
-    for (size_t i = 0; i < sizeof inputs / sizeof inputs[0]; i++) {
+    for (size_t i = 0; i < countof(inputs); i++) {
         struct job j = {
             .f = f, .fn = job_plain_refused, .bytes = inputs[i].data, .size = inputs[i].size};
         job_run(&j);
@@ -368,7 +369,7 @@ static bool job_headers(struct job *j)
         {257, 3, 0, 2}, /* a long goodbye */
     };
     bool ok = true;
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0] && ok; i++) {
+    for (size_t i = 0; i < countof(bad) && ok; i++) {
         struct raw_client c;
         ok = job_member(j, &c) &&
              raw_header(&c, bad[i].length, bad[i].kind, bad[i].flags, bad[i].sequence) &&

@@ -1,6 +1,7 @@
 /* What builders learn of the node's apt. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -32,7 +33,7 @@ static const struct {
     {"sources.list.d/debian.sources", "Types: deb\nURIs: http://127.0.0.1/debian\n"},
     {"sources.list.d/vendor.list", "deb https://127.0.0.1:3/TOKEN/debian bookworm main\n"},
 };
-enum { ENTRIES = sizeof entries / sizeof entries[0] };
+enum { ENTRIES = countof(entries) };
 
 static void logins_comments_and_other_vendors_are_left_out(void **)
 {

@@ -1,6 +1,7 @@
 /* Images are unpacked where they cannot be mounted: what mkfs.erofs writes, and malformed ones. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -82,7 +83,7 @@ static void the_copy_equals_the_source(void **)
        "for n in $(seq 300); do echo $n >many/a-long-name-$n; done\n"
        "chmod 750 1; ln 4097 a/hard; ln -s .. a/loop; ln -s /none a/dangling\n"
        "find . -exec touch -h -d @1000 {} +");
-    for (size_t k = 0; k < sizeof packs / sizeof packs[0]; k++) {
+    for (size_t k = 0; k < countof(packs); k++) {
         sh(packs[k]);
         unpack(NULL);
         sh("list() { find $1 -printf '%P %M %n %T@\\n' | sort; }\n"

@@ -3,6 +3,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -61,7 +62,7 @@ static void past_uses_fade(void **)
     struct snapshot old = {}, s[2 * SNAPSHOT_CACHE_USES_MAX + 4] = {};
     assert_null(open_one(&c, &old, "old", 100));
     use(&c, &old, 100000);
-    for (size_t k = 0; k < sizeof s / sizeof s[0]; k++) {
+    for (size_t k = 0; k < countof(s); k++) {
         (void)open_one(&c, &s[k], "passing", 100);
     }
     assert_null(old.cached.owner);

@@ -4,6 +4,7 @@
 #include "agent/instance/instance_table.h"
 #include "tests/unit/config/folder.h"
 
+#include <stdcountof.h>
 #include <time.h>
 
 enum { DAY_S = 24 * 3600, KEEP_DAYS = 30 };
@@ -120,7 +121,7 @@ static void a_log_names_its_function_until_it_goes(void **state)
     static const char *const functions[] = {"shop/f", "shop/f", "bank/f", "", "shop/old"};
     struct fixture *x = *state;
     char id[ID_STRING_BYTES], name[64], path[PATH_BYTES];
-    for (unsigned i = 0; i < sizeof functions / sizeof functions[0]; i++) {
+    for (unsigned i = 0; i < countof(functions); i++) {
         id_format(id_make(i + 1, 0, 0), INSTANCE_PREFIX, id);
         (void)snprintf(name, sizeof name, "%s.log", id);
         log_put(x, name, i == 4 ? KEEP_DAYS + 1 : 1, false);

@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -136,7 +137,7 @@ static void variables_of_an_image_have_their_place(void **)
     spec.env = env;
     spec.env_count = 1;
     image_env = texts;
-    image_env_count = sizeof texts / sizeof texts[0];
+    image_env_count = countof(texts);
     struct status s = write_files(&spec, NULL);
     image_env = NULL;
     image_env_count = 0;
@@ -148,11 +149,11 @@ static void variables_of_an_image_have_their_place(void **)
         "EMPTY=",           "SKEP_NODE=n1",       "SKEP_MEMORY=67108864",
         "HF_HUB_OFFLINE=1", "LANG=C.UTF-8",       "NODE_OPTIONS=--max-old-space-size=48",
         long_text};
-    for (size_t i = 0; i < sizeof there / sizeof there[0]; i++) {
+    for (size_t i = 0; i < countof(there); i++) {
         assert_true(has_env(&cell, there[i]));
     }
     /* With SKEP_FUNCTION, _INSTANCE, _REVISION and _CONCURRENCY. */
-    assert_int_equal(cell.env_count, sizeof there / sizeof there[0] + 4);
+    assert_int_equal(cell.env_count, countof(there) + 4);
     cell_spec_close(&cell);
 }
 
@@ -192,7 +193,7 @@ static void layers_of_a_kind_form_a_stack(void **)
         .instance = {7 << 16, 9}, .spec = &spec, .image_env = &of_image, .image_env_count = 1};
     struct instance_place with = place;
     with.layers = layers;
-    with.layers_count = sizeof layers / sizeof layers[0];
+    with.layers_count = countof(layers);
     struct instance_meta meta;
     instance_meta_of(&s, "", &meta);
     assert_true(status_is_ok(instance_files_write(folder, &s, &with, &meta, &spec_fd, NULL)));

@@ -1,6 +1,7 @@
 /* What an agent makes of a probe's answer, and the bait that it lays. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -46,7 +47,7 @@ static void what_is_no_probe_s_line_is_refused(void **)
     static const char *const bad[] = {
         "\n",   "host-file",    "host-file h",  "host-file x y", "Host-file h y",
         " h y", "a h x\na b x", "host_file h x"};
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         assert_int_equal(decode(bad[i]), STATUS_INVALID);
     }
 }

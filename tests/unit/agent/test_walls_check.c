@@ -1,6 +1,7 @@
 /* The users of cells belong to nobody. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -97,7 +98,7 @@ static void a_writable_root_needs_free_ranges(void **)
     } rows[] = {{1 << 30, 0, "count is 0"},
                 {0x78000000, 2047, "which volumes use"},
                 {2000000000 - 65535, 1, "overlaps cells.uids"}};
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         static struct agent_config config = {.cells_uid_first = 2000000000, .cells_uid_count = 1};
         struct errmsg why = {""};
         config.cells_id_ranges_first = rows[i].first;

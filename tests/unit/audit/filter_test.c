@@ -1,6 +1,7 @@
 /* Which records the options of `skep audit list` select. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -36,8 +37,8 @@ static void each_record_is_in_its_own_namespace_alone(void **)
         {"", "access.emergency", "", "reason=fire in=shop"},
         {"", "node.drain", "shop", ""},
         {"", "call", "*", ""}};
-    for (size_t i = 0; i < sizeof records / sizeof records[0]; i++) {
-        for (size_t k = 0; k < sizeof namespaces / sizeof namespaces[0]; k++) {
+    for (size_t i = 0; i < countof(records); i++) {
+        for (size_t k = 0; k < countof(namespaces); k++) {
             const char *const *r = records[i];
             const struct audit_filter f = {.object = namespaces[k]};
             if (selects(f, r[1], r[2], r[3]) != (strcmp(r[0], namespaces[k]) == 0)) {
@@ -83,8 +84,8 @@ static void a_name_in_a_namespace_selects_each_record_of_the_object(void **)
                                                   {.object = "bank/x"},
                                                   {.object = "default/x"},
                                                   {.object = "xx", .space = "shop"}};
-    for (size_t i = 0; i < sizeof records / sizeof records[0]; i++) {
-        for (size_t k = 0; k < sizeof filters / sizeof filters[0]; k++) {
+    for (size_t i = 0; i < countof(records); i++) {
+        for (size_t k = 0; k < countof(filters); k++) {
             const char *const *r = records[i];
             if (selects(filters[k], r[0], r[1], r[2]) != (k < 3)) {
                 fail_msg("%s %s %s, for %s", r[0], r[1], r[2], filters[k].object);
@@ -100,11 +101,11 @@ static void a_function_has_its_own_bindings_whatever_its_name(void **)
     static const char *const names[] = {
         "shop/x", "shop.x", "shop/app.x",
         "shop/a-name-that-is-too-long-to-follow-the-prefix-of-callers"};
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         const struct name user = access_caller_name(names[i]);
         char detail[AUDIT_TEXT_BYTES_MAX];
         (void)snprintf(detail, sizeof detail, "user=%s in=bank", user.text);
-        for (size_t k = 0; k < sizeof names / sizeof names[0]; k++) {
+        for (size_t k = 0; k < countof(names); k++) {
             const struct audit_filter f = {.object = names[k]};
             assert_int_equal(selects(f, "access.grant", user.text, "in=bank"), i == k);
             assert_int_equal(selects(f, "access.end", "7", detail), i == k);

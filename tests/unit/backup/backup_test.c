@@ -4,6 +4,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <cmocka.h>
@@ -134,7 +135,7 @@ static void only_a_scheduler_of_the_cluster_signs(void **state)
 {
     const struct kit *k = *state;
     const struct test_certificate *wrong[] = {&k->agent, &k->user, &k->foreign, &k->impostor};
-    for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
+    for (size_t i = 0; i < countof(wrong); i++) {
         struct buffer file = {};
         struct kit_read r;
         kit_backup(wrong[i], SMALL, NULL, &file);

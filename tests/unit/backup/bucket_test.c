@@ -2,6 +2,7 @@
  * rules. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -117,7 +118,7 @@ static void only_rules_that_cover_every_backup_count(void **)
         {RULE(ENABLED "<ObjectSizeLessThan>9</ObjectSizeLessThan>", DAYS(1)), 0},
         {RULE(ENABLED, DAYS(1) "<NewerNoncurrentVersions>1</NewerNoncurrentVersions>"), 0},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         assert_int_equal(s3_versions_rule_days(text(rows[i].rules), "p/prod-"), rows[i].days);
     }
 }
@@ -138,7 +139,7 @@ static void versions_count_unless_a_rule_removes_them_in_time(void **)
         {PAGE, PAGE MARKER VERSION(KEY, "false"), 6, 4, 1},
         {PAGE, PAGE MARKER VERSION(KEY, "false"), 1, 9, 1},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         struct s3_versions v = {.cluster = &cluster,
                                 .now_ms = date_days(2027, 1, rows[i].today) * 24 * 3600 * 1000,
                                 .limit_ms = TARGET_PAYLOADS_MS,

@@ -16,6 +16,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <cmocka.h>
@@ -277,7 +278,7 @@ static bool field_equal(const struct field *f, const struct state *a, const stru
 
 static void every_kind_of_state_comes_back_or_is_an_exception(void **)
 {
-    enum { EXCEPTIONS = sizeof exceptions / sizeof exceptions[0] };
+    enum { EXCEPTIONS = countof(exceptions) };
     struct state after;
     /* Newer than the version of lost_cluster, whose replay has a fixed result. */
     backup.personal_tokens =
@@ -314,7 +315,7 @@ static void every_kind_of_state_comes_back_or_is_an_exception(void **)
     OK(restore_as(RESTORE_SAME_CA));
     assert_string_equal(said.text, "");
     OK(catalog_export(&cluster, &arena, &after));
-    for (const struct field *f = fields; f < fields + sizeof fields / sizeof fields[0]; f++) {
+    for (const struct field *f = fields; f < fields + countof(fields); f++) {
         size_t e = 0;
         while (e < EXCEPTIONS && strcmp(exceptions[e].field, f->name) != 0) {
             e++;
@@ -399,7 +400,7 @@ static void earlier_rights_do_not_reach_a_restored_private_namespace(void **)
 static void a_revoked_linked_or_suspended_actor_keeps_one_certificate(void **)
 {
     static const char *const actors[] = {"user/eve", "user/olga", "user/sam"};
-    for (size_t i = 0; i < sizeof actors / sizeof actors[0]; i++) {
+    for (size_t i = 0; i < countof(actors); i++) {
         const char *name = actors[i] + strlen("user/");
         certificates[0].key = actors[i];
         own.users[0].name = own.bindings[0].user = name;
@@ -604,7 +605,7 @@ static void a_held_or_foreign_copy_pauses_the_webhooks(void **)
     backup.settings = &hold;
     own.webhooks = &current;
     own.webhooks_count = 1;
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         backup.settings_count = cases[i].held;
         OK(restore_as(cases[i].kind));
         const struct webhook *of = cluster.webhooks.of;

@@ -1,6 +1,7 @@
 /* The configuration of a backup schedule. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -18,10 +19,10 @@ static void where_backups_go_is_checked(void **)
     static const char *const bad[] = {"/var/backups",    "file:backups",     "s3://",
                                       "s3://Bucket",     "s3://ab",          "s3://bucket//a",
                                       "s3://bucket/a b", "s3://bucket/../a", "gs://bucket"};
-    for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {
+    for (size_t i = 0; i < countof(good); i++) {
         assert_int_equal(backup_to_check(good[i], NULL).code, STATUS_OK);
     }
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         assert_int_equal(backup_to_check(bad[i], NULL).code, STATUS_INVALID);
     }
 }
@@ -32,10 +33,10 @@ static void endpoints_are_checked(void **)
                                        "https://[::1]:9000/"};
     static const char *const bad[] = {"s3.example.org", "https://", "https:///x",
                                       "https://a/b",    "ftp://a",  "https://a?b"};
-    for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {
+    for (size_t i = 0; i < countof(good); i++) {
         assert_int_equal(backup_endpoint_check(good[i], NULL).code, STATUS_OK);
     }
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         assert_int_equal(backup_endpoint_check(bad[i], NULL).code, STATUS_INVALID);
     }
 }
@@ -61,7 +62,7 @@ static void a_backup_section_is_read(void **)
         {"backup: {to: \"file:/b\", keep: 0}\n", STATUS_INVALID},
         {"backup: {to: \"file:/b\", every: 1ms}\n", STATUS_INVALID},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         char text[1024];
         struct scheduler_config *c = NULL;
         struct errmsg msg = {.text = ""};
@@ -102,7 +103,7 @@ static void a_schedule_is_checked_as_a_whole(void **)
         {{.to = bucket, .every_ms = 1000, .keep = 1, .credentials = text, .endpoint_ca_text = text},
          "PEM"},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         struct errmsg msg = {.text = ""};
         assert_int_equal(config_backup_check(&cases[i].b, &msg).code,
                          cases[i].says == NULL ? STATUS_OK : STATUS_INVALID);

@@ -4,6 +4,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <cmocka.h>
@@ -111,7 +112,7 @@ static void other_names_are_not_ours(void **)
         "prod-20270131T083005Z--7.skepbackup",
         "prod-20270131T083005Z-7.no-payloads",
     };
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         struct target_entry e;
         assert_false(target_name_parse(&cluster, names[i], strlen(names[i]), &e));
     }

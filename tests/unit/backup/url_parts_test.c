@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -22,7 +23,7 @@ static void a_login_a_query_and_a_fragment_are_left_out(void **)
         {"https://[fd00::1]:8443", "https", "[fd00::1]", "[fd00::1]:8443", "", 8443},
         {"https://a.test:", "https", "a.test", "a.test", "", 443},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         struct url_parts parts;
         assert_int_equal(url_parts_read(rows[i].url, &parts, NULL).code, STATUS_OK);
         assert_string_equal(parts.scheme, rows[i].scheme);
@@ -39,7 +40,7 @@ static void a_wrong_url_has_no_parts_and_is_not_quoted(void **)
     memset(long_host + strlen(long_host), 'a', URL_HOST_BYTES);
     const char *const urls[] = {
         "", "a.test", "https://", "https://me:secret@a.test:65536", "https://[fd00::1", long_host};
-    for (size_t i = 0; i < sizeof urls / sizeof urls[0]; i++) {
+    for (size_t i = 0; i < countof(urls); i++) {
         struct url_parts parts;
         struct errmsg msg = {.text = ""};
         assert_int_equal(url_parts_read(urls[i], &parts, &msg).code, STATUS_INVALID);

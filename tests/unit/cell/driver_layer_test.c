@@ -6,6 +6,7 @@
 #include "tests/unit/config/folder.h"
 
 #include <spawn.h>
+#include <stdcountof.h>
 #include <sys/wait.h>
 
 #define LIBCUDA CELL_DRIVER_FILES "/usr/lib/libcuda.so.580.1"
@@ -24,8 +25,7 @@ static int setup(void **)
     };
     folder_open(&folder);
     folder_put(&folder, "root");
-    spec = (struct cell_spec){.driver_links = links,
-                              .driver_links_count = sizeof links / sizeof links[0]};
+    spec = (struct cell_spec){.driver_links = links, .driver_links_count = countof(links)};
     (void)folder_path(&folder, "root", spec.root);
     return chdir(folder.path);
 }

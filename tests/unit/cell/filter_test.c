@@ -2,6 +2,7 @@
  * libseccomp writes): what it answers to calls that no test may really make. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -118,7 +119,7 @@ static void ordinary_calls_are_allowed(void **)
     static const long calls[] = {SYS_read,    SYS_write,     SYS_fstat,        SYS_mmap,
                                  SYS_futex,   SYS_execve,    SYS_exit_group,   SYS_sendmsg,
                                  SYS_recvmsg, SYS_getrandom, SYS_clock_gettime};
-    for (size_t i = 0; i < sizeof calls / sizeof calls[0]; i++) {
+    for (size_t i = 0; i < countof(calls); i++) {
         assert_int_equal(ask(calls[i], 0, 0, 0), ALLOWED);
     }
 }
@@ -131,7 +132,7 @@ static void dangerous_calls_are_refused(void **)
         SYS_fsopen,  SYS_open_tree,   SYS_reboot,  SYS_userfaultfd, SYS_process_vm_writev,
         SYS_seccomp, SYS_pidfd_getfd,
     };
-    for (size_t i = 0; i < sizeof calls / sizeof calls[0]; i++) {
+    for (size_t i = 0; i < countof(calls); i++) {
         assert_int_equal(ask(calls[i], 0, 0, 0), TO_SENTRY);
         assert_refused(calls[i], EPERM);
     }
@@ -160,7 +161,7 @@ static void terminals_come_without_forged_input(void **)
             filter_choose((kind & 1) != 0, (kind & 2) != 0, (kind & 4) != 0, true);
         assert_int_equal(ask_of(f, SYS_ioctl, 3, TIOCGPTN, 0), ALLOWED);
         assert_int_equal(ask_of(f, SYS_ioctl, 3, TIOCGPTN | high, 0), ALLOWED); /* from musl */
-        for (size_t i = 0; i < sizeof refused / sizeof refused[0]; i++) {
+        for (size_t i = 0; i < countof(refused); i++) {
             assert_int_equal(ask_of(f, SYS_ioctl, 3, refused[i], 0), TO_SENTRY);
             assert_int_equal(ask_of(f, SYS_ioctl, 3, refused[i] | high, 0), TO_SENTRY);
         }
@@ -224,7 +225,7 @@ static void calls_with_paths_and_addresses_are_native(void **)
     static const int calls[] = {SYS_openat,     SYS_newfstatat, SYS_statx,
                                 SYS_readlinkat, SYS_renameat2,  FCHMODAT2,
                                 SYS_connect,    SYS_bind,       SYS_sendto};
-    for (size_t i = 0; i < sizeof calls / sizeof calls[0]; i++) {
+    for (size_t i = 0; i < countof(calls); i++) {
         const struct seccomp_data data = {
             .nr = calls[i], .arch = ARCH_AUDIT, .args = {1, 1, 1, 1, 1}};
         assert_int_equal(run(&data), ALLOWED);
@@ -236,7 +237,7 @@ static void only_a_nonblocking_read_of_a_file_goes_to_the_sentry(void **)
 {
     static const uint64_t native[] = {O_RDONLY, O_NOFOLLOW | O_CLOEXEC, O_NONBLOCK | O_DIRECTORY,
                                       O_NONBLOCK | O_WRONLY, O_NONBLOCK | O_RDWR};
-    for (size_t i = 0; i < sizeof native / sizeof native[0]; i++) {
+    for (size_t i = 0; i < countof(native); i++) {
         assert_int_equal(ask(SYS_openat, 1, 1, native[i]), ALLOWED);
     }
     assert_int_equal(ask(SYS_openat, 1, 1, O_NONBLOCK | O_NOFOLLOW), TO_SENTRY);
@@ -255,7 +256,7 @@ static void the_opens_of_a_recursive_search_are_native(void **)
 static void no_device_is_created(void **)
 {
     static const uint64_t types[] = {0, S_IFREG, S_IFIFO, S_IFSOCK, S_IFCHR, S_IFBLK};
-    for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {
+    for (size_t i = 0; i < countof(types); i++) {
         const uint32_t expected = S_ISCHR(types[i]) || S_ISBLK(types[i]) ? TO_SENTRY : ALLOWED;
         assert_int_equal(ask(SYS_mknodat, 3, 1, types[i] | 0644), expected);
     }
@@ -316,7 +317,7 @@ static void clone_may_make_threads_and_no_namespaces(void **)
                      ALLOWED);
     static const uint64_t flags[] = {CLONE_NEWNS,   CLONE_NEWCGROUP, CLONE_NEWUTS, CLONE_NEWIPC,
                                      CLONE_NEWUSER, CLONE_NEWPID,    CLONE_NEWNET};
-    for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
+    for (size_t i = 0; i < countof(flags); i++) {
         assert_int_equal(ask(SYS_clone, flags[i] | 17, 0, 0), TO_SENTRY);
         assert_int_equal(ask(SYS_clone, flags[i] | CLONE_VM | (1ULL << 40), 0, 0), TO_SENTRY);
     }
@@ -444,7 +445,7 @@ static void new_memory_of_a_restored_process_needs_no_look(void **)
                 {RESTORED_NEW_VALUE_LOW, ALLOWED},
                 {start | UINT64_C(1) << 63, TO_SENTRY}};
     const struct filter *restored = filter_choose(false, true, false, false);
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         assert_int_equal(ask_of(restored, SYS_mremap, rows[i].address, 4096, 8192), rows[i].answer);
         assert_int_equal(ask_of(restored, SYS_madvise, rows[i].address, 4096, MADV_DONTNEED),
                          rows[i].answer);
@@ -458,12 +459,12 @@ static bool gpu_request(uint32_t request)
         GPU_IOCTLS(NUMBER)};
     static const uint32_t bare[] = {GPU_UVM_IOCTLS(NUMBER)};
 #undef NUMBER
-    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
+    for (size_t i = 0; i < countof(numbers); i++) {
         if ((request & 0xffff) == (GPU_IOCTL_TYPE << 8 | numbers[i])) {
             return true;
         }
     }
-    for (size_t i = 0; i < sizeof bare / sizeof bare[0]; i++) {
+    for (size_t i = 0; i < countof(bare); i++) {
         if (request == bare[i]) {
             return true;
         }
@@ -475,7 +476,7 @@ static bool gpu_request(uint32_t request)
 static void gpus_are_asked_in_cells_that_have_them(void **)
 {
     static const uint32_t uppers[] = {0, 0xc0200000, 0x30000000, 0x40040000};
-    for (size_t u = 0; u < sizeof uppers / sizeof uppers[0]; u++) {
+    for (size_t u = 0; u < countof(uppers); u++) {
         for (uint32_t low = 0; low < 0x10000; low++) {
             uint32_t request = uppers[u] | low;
             uint32_t plain = ask(SYS_ioctl, 3, request, 0);
@@ -568,7 +569,7 @@ static void the_sentry_may_not_do_more_than_it_does(void **)
     };
     for (int restored = 0; restored < 2; restored++) {
         const struct filter *f = filter_of_sentry(restored != 0);
-        for (size_t i = 0; i < sizeof never / sizeof never[0]; i++) {
+        for (size_t i = 0; i < countof(never); i++) {
             assert_int_equal(ask_of(f, never[i], 0, 0, 0), SECCOMP_RET_KILL_PROCESS);
         }
         for (long number = 450; number < 1000; number++) {
@@ -611,7 +612,7 @@ static void older_calls_follow_the_rules_of_newer_ones(void **)
 {
     static const uint64_t flags[] = {O_RDONLY, O_WRONLY, O_RDWR, O_DIRECTORY,
                                      O_NOFOLLOW | O_CLOEXEC};
-    for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
+    for (size_t i = 0; i < countof(flags); i++) {
         assert_int_equal(ask(SYS_open, 1, flags[i], 0), ALLOWED);
         assert_int_equal(ask(SYS_open, 1, flags[i] | O_NONBLOCK, 0),
                          ask(SYS_openat, 1, 1, flags[i] | O_NONBLOCK));
@@ -651,7 +652,7 @@ static void no_extension_is_turned_on(void **)
     enum { SET_SHADOW_STACK_STATUS = 75, MAP_SHADOW_STACK = 453 };
     static const uint64_t refused[] = {PR_SVE_SET_VL, PR_SME_SET_VL, PR_SME_GET_VL,
                                        PR_SET_TAGGED_ADDR_CTRL, SET_SHADOW_STACK_STATUS};
-    for (size_t i = 0; i < sizeof refused / sizeof refused[0]; i++) {
+    for (size_t i = 0; i < countof(refused); i++) {
         assert_int_equal(ask(SYS_prctl, refused[i], 1, 0), TO_SENTRY);
     }
     assert_int_equal(ask(MAP_SHADOW_STACK, 0, 0, 0), TO_SENTRY);

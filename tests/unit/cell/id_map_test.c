@@ -3,6 +3,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 
 #include <stdlib.h>
@@ -42,7 +43,7 @@ static void further_users_have_fixed_ids(void **)
 static void no_user_stands_for_another_user_of_the_host(void **)
 {
     static const uint32_t others[] = {0, 33, 1001, 65536, UINT32_MAX - 1};
-    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
+    for (size_t i = 0; i < countof(others); i++) {
         assert_int_equal(host_of(id_map_of_users(4000000000, FIRST, 40000), others[i]), others[i]);
         assert_int_equal(host_of(id_map_of_users(1000, 0, 0), others[i]), NONE);
     }

@@ -1,6 +1,7 @@
 /* The log ring: what is written is read, what is gone is counted, what is no ring is refused. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -184,7 +185,7 @@ static void sizes_out_of_bounds_are_invalid(void **)
         0, 1, 4095, 5000, LOGRING_BYTES_MAX + 1, 2ULL * LOGRING_BYTES_MAX};
     struct logring r = {};
     struct errmsg msg = {""};
-    for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
+    for (size_t i = 0; i < countof(sizes); i++) {
         assert_int_equal(logring_create(&r, f.folder_fd, "other", sizes[i], NULL, &msg).code,
                          STATUS_INVALID);
     }
@@ -221,7 +222,7 @@ static void a_header_that_lies_is_corrupt(void **)
         uint64_t value;
     } lies[] = {{1, 8192}, {1, 0}, {2, 0}, {2, UINT64_MAX}, {3, UINT64_MAX}, {3, 4}, {0, 1}};
     put("abc");
-    for (size_t i = 0; i < sizeof lies / sizeof lies[0]; i++) {
+    for (size_t i = 0; i < countof(lies); i++) {
         uint64_t header[4];
         uint64_t good[4];
         int fd = open(f.path, O_RDWR | O_CLOEXEC);
@@ -383,7 +384,7 @@ static void another_seal_starts_anew(void **)
     put("plain");
     seal_ring();
     assert_int_equal(logring_end(&f.reader), 0);
-    for (size_t i = 0; i < sizeof seals / sizeof seals[0]; i++) {
+    for (size_t i = 0; i < countof(seals); i++) {
         put("before");
         logring_close(&f.writer);
         assert_true(status_is_ok(

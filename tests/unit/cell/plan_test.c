@@ -1,6 +1,7 @@
 /* The plan of a cell: which steps, and above all in which order. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -44,7 +45,7 @@ static int setup(void **)
     spec.pids_max = 10;
     spec.tmp_bytes = 1 << 20;
     facts.entries = entries;
-    facts.entries_count = sizeof entries / sizeof entries[0];
+    facts.entries_count = countof(entries);
     (void)snprintf(spec.cgroup, sizeof spec.cgroup, "skep/1");
     facts.has_netns = false;
     return 0;
@@ -114,7 +115,7 @@ static void privileges_fall_in_order_after_the_last_mount(void **)
         STEP_FILTER,
         STEP_EXEC,
     };
-    for (size_t i = 1; i < sizeof order / sizeof order[0]; i++) {
+    for (size_t i = 1; i < countof(order); i++) {
         if (at(order[i - 1], NULL) >= at(order[i], NULL)) {
             fail_msg("%s is not before %s", step_name(order[i - 1]), step_name(order[i]));
         }
@@ -183,7 +184,7 @@ static void shared_memory_is_half_of_the_memory_or_64_mib(void **)
     static const uint64_t rows[][3] = {
         {1024, 64, 512}, {1024, 2, 512}, {64, 64, 64}, {64, 8, 32}, {128, 512, 64},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         const struct cell_spec s = {.memory_bytes = rows[i][0] << 20,
                                     .tmp_bytes = rows[i][1] << 20};
         assert_int_equal(cell_shm_bytes(&s), rows[i][2] << 20);

@@ -1,6 +1,7 @@
 /* How the sentry finds the number of an interrupted call on x86-64. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -37,7 +38,7 @@ static void the_number_of_a_call_is_read_from_its_code(void **state)
         CODE(-1, ""),
 #undef CODE
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         long number = restart_number((const uint8_t *)rows[i].code, rows[i].size);
         if (number != rows[i].number) {
             fail_msg("row %zu is %ld, not %ld", i, number, rows[i].number);

@@ -1,6 +1,7 @@
 /* What the sentry makes of /proc/TID/status, without a cell. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -40,7 +41,7 @@ static void a_cell_sees_the_processors_that_it_can_keep_busy(void **)
     cpu_set_t all;
     assert_int_equal(sched_getaffinity(0, sizeof all, &all), 0);
     const uint32_t host = (uint32_t)CPU_COUNT(&all);
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         assert_int_equal(made_cpus(rows[i][0]), rows[i][1] < host ? rows[i][1] : host);
     }
 }
@@ -85,7 +86,7 @@ static void a_name_cannot_pose_as_a_fact(void **)
         "Name:\tx\nUmask:\t0022\nTgid:\t0x1\nNStgid:\t1\nNSpid:\t1\n",
         "Name:\tx\nUmask:\t0022\nTgid:\t99999999999999\nNStgid:\t1\nNSpid:\t1\n",
     };
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         assert_int_equal(guest_facts_parse(bad[i], &f), -EINVAL);
     }
 }

@@ -1,6 +1,7 @@
 /* spec.json and exit.json: what is written is read back, and every mistake is named. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -149,7 +150,7 @@ static void every_required_key_is_missed_by_name(void **)
 {
     static const char *const keys[] = {"instance",   "args",     "memory_bytes",
                                        "cpu_millis", "pids_max", "tmp_bytes"};
-    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
+    for (size_t i = 0; i < countof(keys); i++) {
         char text[1024];
         char want[64];
         struct cell_spec spec;
@@ -240,7 +241,7 @@ static void mistakes_are_named(void **)
         {", \"root\": \"/a\\u0000b\"", STATUS_INVALID, "spec: line 1"},
         {",", STATUS_INVALID, "spec: line 1"},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         assert_refused(rows[i].more, rows[i].code, rows[i].message);
     }
 }
@@ -369,7 +370,7 @@ static void a_wrong_exit_report_is_refused_by_key(void **)
         {"[]", "end: a string"},
         {"", "exit report: line"},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         struct cell_event event;
         struct errmsg msg = {""};
         struct bytes text = bytes_of(rows[i][0], strlen(rows[i][0]));

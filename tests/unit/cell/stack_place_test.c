@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -81,7 +82,7 @@ static void a_bad_mount_is_named(void **)
         {{.kind = HOLD_MOUNT_CACHE, .source = "a/b", .target = "/a"}, "not a name"},
         {{.kind = HOLD_MOUNT_SECRET, .source = "key", .target = "KEY"}, "does not have its secret"},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         assert_non_null(strstr(placed(&rows[i].mount, 1), rows[i].error));
     }
     struct hold_mount many[HOLD_MOUNTS_MAX + 1];

@@ -1,6 +1,7 @@
 /* The small texts of the kernel and of cell.pid: mount tables, flat keyed files, stat lines. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -187,7 +188,7 @@ static void usage_is_read_from_v2_files(void **)
     static const char *const files[] = {"memory.current", "memory.peak", "cpu.stat",
                                         "pids.current",   "memory.stat", "cgroup.threads",
                                         "schedstat"};
-    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+    for (size_t i = 0; i < countof(files); i++) {
         char file[256];
         (void)snprintf(file, sizeof file, "%s/%s", folder, files[i]);
         assert_int_equal(unlink(file), 0);
@@ -264,7 +265,7 @@ static void cell_pid_texts_are_strict(void **)
                                         "12 99999999999999999999"};
     struct cell_pid pid;
     struct errmsg msg = {""};
-    for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
+    for (size_t i = 0; i < countof(wrong); i++) {
         struct bytes text = bytes_of(wrong[i], strlen(wrong[i]));
         if (status_is_ok(cell_pid_decode(text, &pid, &msg))) {
             fail_msg("\"%s\" was taken", wrong[i]);

@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -31,7 +32,7 @@ static void the_steps_end_at_the_largest_disk(void **)
                                                   {1024, 4096, 8192, 8192},
                                                   {64, 256, 256, 256},
                                                   {64, 64, 64, 64}};
-    for (size_t i = 0; i < sizeof mib / sizeof mib[0]; i++) {
+    for (size_t i = 0; i < countof(mib); i++) {
         for (unsigned step = 0; step < BUILDER_STEPS; step++) {
             assert_int_equal(builder_step_bytes(step, mib[i][BUILDER_STEPS - 1] * MIB),
                              mib[i][step] * MIB);

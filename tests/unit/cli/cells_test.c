@@ -1,6 +1,7 @@
 /* The order of the table of skep why. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -16,7 +17,7 @@ static void the_present_cause_comes_before_details_and_past_decisions(void **)
                             {.key = "kind", .value = "placement"},
                             {.key = "kind", .value = "nodes"}};
     static const size_t expected[] = {3, 4, 2, 0, 1};
-    enum { COUNT = sizeof expected / sizeof expected[0] };
+    enum { COUNT = countof(expected) };
     struct record rows[COUNT];
     for (size_t i = 0; i < COUNT; i++) {
         rows[i] = (struct record){.fields = &fields[i], .fields_count = 1};

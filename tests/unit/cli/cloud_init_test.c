@@ -1,6 +1,7 @@
 /* The user data of a new machine. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -70,7 +71,7 @@ static void what_the_shell_would_interpret_is_refused(void **)
     bad[4].apt_key = KEY "SKEP_END\n";
     bad[5].apt_key = NULL;
     bad[6].build = "1;2";
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         struct buffer b = {};
         assert_int_equal(cloud_init_format(&bad[i], &b, NULL).code, STATUS_INVALID);
         assert_int_equal(b.size, 0);

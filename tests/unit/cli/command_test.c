@@ -3,6 +3,7 @@
  * written. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -178,7 +179,7 @@ static void a_number_is_a_whole_one_in_its_range(void **)
         {"call", "--timeout", "0s", "--timeout: must be above 0"},
         {"call", "--timeout", "90", "--timeout: \"90\" has no unit; write 90s, 90m or 90h"},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         assert_int_equal(run(rows[i][0], "f", rows[i][1], rows[i][2], NULL), CLI_USAGE);
         one_line(rows[i][3]);
     }
@@ -240,7 +241,7 @@ static void help_of_a_noun_lists_its_verbs(void **)
 static void what_cannot_be_written_is_told(void **)
 {
     const char *const verbs[] = {"version", "--help", "completion bash", "call --help"};
-    for (size_t i = 0; i < sizeof verbs / sizeof verbs[0]; i++) {
+    for (size_t i = 0; i < countof(verbs); i++) {
         char line[256];
         (void)snprintf(line, sizeof line, "exec " SKEP_PROGRAM " %s > /dev/full", verbs[i]);
         assert_int_equal(run_program("/bin/sh", "-c", line, NULL), CLI_FAILED);
@@ -421,7 +422,7 @@ static void a_context_is_found_by_its_cluster(void **)
     cluster_make("prod", "prod");
     cluster_make("twin", "prod");
     cluster_make("test", "test");
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         contexts_write(cases[i].contexts);
         assert_int_not_equal(run("logout", "--context", "cluster:prod", NULL), CLI_DONE);
         one_line(cases[i].says);

@@ -1,6 +1,7 @@
 /* Exercise files, and the options that change them. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -85,7 +86,7 @@ static void a_mistake_gets_its_line_and_cause(void **)
         {"exercise: a\nsteps:\n" KILL, "f:1:", "needs criteria"},
         {"exercise: a\ncriteria: {lost: 0}\nsteps:\n" KILL, "f:2:", "without load.spawns"},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         if (parses(cases[i][0]) || strncmp(msg.text, cases[i][1], strlen(cases[i][1])) != 0 ||
             strstr(msg.text, cases[i][2]) == NULL) {
             fail_msg("case %zu: %s", i, msg.text);
@@ -152,7 +153,7 @@ static void an_option_without_an_effect_is_refused(void **)
                                    {.scale = scale}, {.in = word},   {.host = word},
                                    {.gateway = word}};
     shipped_load("leader-killed");
-    for (size_t i = 0; i < sizeof each / sizeof each[0]; i++) {
+    for (size_t i = 0; i < countof(each); i++) {
         assert_int_equal(exercise_adjust(&e, &each[i], &msg).code, STATUS_INVALID);
     }
     shipped_load("restore-backup");

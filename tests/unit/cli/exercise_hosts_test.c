@@ -2,6 +2,7 @@
  * refused, and what it makes of the URLs. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -117,7 +118,7 @@ static void numbers_group_the_daemons_of_skep_dev(void **)
     trial_init(&t, &e);
     t.cluster = "dev";
     const char *const targets[] = {"scheduler/s1", "agent/n1", "agent/n11", "gateway/w1"};
-    for (size_t i = 0; i < sizeof targets / sizeof targets[0]; i++) {
+    for (size_t i = 0; i < countof(targets); i++) {
         hosts_add(&t, targets[i], "a");
     }
     hosts_group(&t);

@@ -1,6 +1,7 @@
 /* What the conductor makes of views of a cluster: targets, evidence and abort conditions. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -138,7 +139,7 @@ static void a_fault_aims_at_the_named_function_then_the_checked_then_traffic(voi
                  {"{function: model, nodes: 2}", NULL, false, "agent/n1, agent/n3"},
                  {"'node:n2'", model, false, "agent/n1"},
                  {"{label: {zone: c}}", web, true, "agent/n2, agent/n3"}};
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         char step[128];
         (void)snprintf(step, sizeof step, "{fault: node.lost, on: %s, for: 5s}", cases[i].on);
         assert_true(status_is_ok(aimed(step, cases[i].function, cases[i].is_checked)));
@@ -209,7 +210,7 @@ static void a_target_that_confirms_and_does_nothing_is_no_evidence(void **)
         "{fault: calls.fail, on: probe, share: 50%, for: 5s}",
         "{fault: calls.slow, on: probe, share: 50%, delay: 100ms, for: 5s}",
     };
-    for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
+    for (size_t i = 0; i < countof(steps); i++) {
         plan_ok(steps[i]);
         assert_false(took_effect(calm));
     }
@@ -389,7 +390,7 @@ static void the_guard_refuses_each_fault_that_can_end_a_sandbox(void **)
         {"{fault: node.drain, on: 'node:n2', for: 5s}", false},
         {"{fault: disk.full, on: leader, for: 5s}", false},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         plan_ok(cases[i].step);
         const struct trial_sandbox *box = sandbox_open("v1", "lab/desk", "n2");
         sandboxes_guard(&t, &plan, NULL);

@@ -1,6 +1,7 @@
 /* How checks and functions are read, measured and judged. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -63,7 +64,7 @@ static void tell(const char *name, const char *successes, const char *errors, co
                             {.key = "errors", .value = errors},
                             {.key = "outage_ms", .value = outage_ms},
                             {.key = "outage_open", .value = t.during_us == 0 ? "true" : "false"}};
-    user_functions_take(&u, &t, &(struct record){fields, sizeof fields / sizeof fields[0]});
+    user_functions_take(&u, &t, &(struct record){fields, countof(fields)});
 }
 
 static void judge(void)
@@ -110,7 +111,7 @@ static void only_what_was_hit_and_served_within_its_limit_passes(void **state)
         {{.kind = SUBJECT_CHECK, BACK(0), .hit = 1, .served = 1, .failed = 1},
          VERDICT_FAILED,
          NULL}};
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         const char *doubt = subject_doubt(&cases[i].subject);
         assert_int_equal(subject_verdict(&cases[i].subject), cases[i].verdict);
         assert_true(cases[i].doubt == NULL ? doubt == NULL
@@ -158,7 +159,7 @@ static void second_passes(const char *successes, const char *on_nodes, const cha
         {.key = "outage_ms", .value = outage_ms},
         {.key = "outage_open", .value = outage_ms[0] != '0' ? "true" : "false"}};
     t.began_monotonic_us -= SECOND_US;
-    user_functions_take(&u, &t, &(struct record){fields, sizeof fields / sizeof fields[0]});
+    user_functions_take(&u, &t, &(struct record){fields, countof(fields)});
     fields[0].value = "other";
     fields[1].value = others;
     user_functions_take(&u, &t, &(struct record){fields, 2});
@@ -257,7 +258,7 @@ static uint64_t unseen_with(const char *unrouted, const char *gateways_watch)
     begin(LIMITS);
     t.during_us = u.read_us = trial_now_us(&t);
     u.unseen_us = 4 * SECOND_US;
-    user_functions_take(&u, &t, &(struct record){fields, sizeof fields / sizeof fields[0]});
+    user_functions_take(&u, &t, &(struct record){fields, countof(fields)});
     judge();
     return t.subjects[0].unseen_us;
 }
@@ -419,7 +420,7 @@ static void a_check_that_fails_or_hangs_fails_the_guard(void **)
         {LIMITS "checks: {a: {run: 'yes >&2'}}", "a: it wrote over 1 MiB"},
         {LIMITS "checks: {a: {run: [/no/such/program]}}", "/no/such/program"},
         {LIMITS "checks: {a: {run: [test, 'a b', =, 'a b']}}", "succeed"}};
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         begin(cases[i][0]);
         static atomic_bool never;
         checks_guard(&t, &never);
@@ -437,7 +438,7 @@ static void a_mistake_in_a_check_gets_its_line(void **)
                                            {LIMITS "checks: {a: {run: {b: c}}}", "run"},
                                            {LIMITS "checks: {a: {run: b, every: 1ms}}", "every"},
                                            {LIMITS "checks: {'A!': {run: b}}", "name"}};
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         assert_false(parses(cases[i][0]));
         assert_non_null(strstr(msg.text, "f:6:"));
         if (strstr(msg.text, cases[i][1]) == NULL) {

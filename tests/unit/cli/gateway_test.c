@@ -6,6 +6,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -46,7 +47,7 @@ static void a_response_tells_whether_a_request_may_have_run(void **)
         {302, HTML, GATEWAY_REFUSED, STATUS_UNSUPPORTED, "\"https://elsewhere/\""},
         {200, HTML, GATEWAY_REFUSED, STATUS_UNSUPPORTED, "not from skep-web"},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         struct https_post p = {.sent = true, .status = cases[i].status};
         assert_true(status_is_ok(buffer_append(&p.received, cases[i].body, strlen(cases[i].body))));
         const struct gateway_failure f =
@@ -105,7 +106,7 @@ static void a_wrong_setting_is_named_and_never_quoted(void **)
         {"https://a", "SKEP_" DIGITS, "SKEP_TOKEN does not hold"},
         {"https://a", "skep_", "SKEP_TOKEN does not hold"},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         struct web_file f;
         struct errmsg msg;
         assert_int_equal(settings_read(cases[i][0], cases[i][1], &f, &msg).code, STATUS_INVALID);
@@ -162,7 +163,7 @@ static void a_saved_preference_expires(void **)
                  {"https://a:1", 101, "a:1 b:2"},
                  {"https://c:1", 100, "c:1"}};
     static struct known_gateways k;
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         known_gateways_load(&k, &(struct https_target){.url = cases[i].url, .ca = ""});
         known_gateways_parse(&k, bytes_of(text, strlen(text)), cases[i].now_s);
         order_is(&k, cases[i].order);

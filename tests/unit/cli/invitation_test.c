@@ -1,6 +1,7 @@
 /* The text of an invitation, and the token behind it. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -69,7 +70,7 @@ static void a_url_has_tls_and_nothing_for_a_shell(void **)
     static const char *const urls[] = {"http://box",  "https://",     "https:///x",
                                        "https://a@b", "https://a/$b", "https://a/\"",
                                        "https://a b", "https://a?b"};
-    for (size_t i = 0; i < sizeof urls / sizeof urls[0]; i++) {
+    for (size_t i = 0; i < countof(urls); i++) {
         struct invitation v = {.for_ms = 1};
         struct buffer text = {};
         memcpy(v.url, urls[i], strlen(urls[i]));

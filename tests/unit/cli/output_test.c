@@ -1,6 +1,7 @@
 /* Records as tables, lines and JSON; payloads and durations from outside. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -257,8 +258,8 @@ static void each_code_ends_the_program_as_documented(void **)
         {STATUS_CONFLICT, CLI_FAILED},
         {STATUS_INTERNAL, CLI_FAILED},
     };
-    assert_int_equal(sizeof table / sizeof table[0], STATUS_CODE_MAX_);
-    for (size_t i = 0; i < sizeof table / sizeof table[0]; i++) {
+    assert_int_equal(countof(table), STATUS_CODE_MAX_);
+    for (size_t i = 0; i < countof(table); i++) {
         if (cli_exit_code(table[i].code) != table[i].exit) {
             fail_msg("%s ends with %d", status_name(table[i].code),
                      (int)cli_exit_code(table[i].code));

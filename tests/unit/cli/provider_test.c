@@ -1,6 +1,7 @@
 /* The provider contract: requests, answers, and the bounds on a provider's process. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -96,7 +97,7 @@ static void a_malformed_answer_is_refused_with_its_field(void **)
         {"{\"ok\":true,\"machines\":[{\"machine\":\"a b\"}]}", "machines[0]: \"machine\""},
         {"{\"ok\":true,\"machines\":[{\"machine\":\"a\",\"state\":\"up\"}]}", "\"state\""},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         assert_int_equal(decode(rows[i][0], PROVIDER_LIST), STATUS_INVALID);
         says(rows[i][1]);
     }

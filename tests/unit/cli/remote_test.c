@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -17,7 +18,7 @@
     {.fields = (struct pair[]){__VA_ARGS__},                                                       \
      .fields_count = sizeof((struct pair[]){__VA_ARGS__}) / sizeof(struct pair)}
 #define F(k, v) {.key = (k), .value = (v)}
-#define RECORDS(array) {.rows = (array), .rows_count = sizeof(array) / sizeof((array)[0])}
+#define RECORDS(array) {.rows = (array), .rows_count = countof(array)}
 
 enum { CA = 11, OTHER_CA = 12 };
 
@@ -111,7 +112,7 @@ static void lists_give_names_and_destinations(void **)
     refused(remote_hosts_parse(&hosts, "s3=h9", 4, NULL, &msg), "is given as");
     refused(remote_hosts_parse(&hosts, "h9", 4, "-oX=y", &msg), "not an ssh destination");
     const char *const bad[] = {"", "-x", "a@-x", "@a", "a@", "a b", "a`b`", "a%h", "x=", "a\nb"};
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         refused(remote_hosts_parse(&hosts, bad[i], 4, NULL, &msg), "not an ssh destination");
     }
 }
@@ -161,13 +162,13 @@ static void a_share_is_at_least_one_and_at_most_a_batch(void **)
         size_t count, share;
     } good[] = {{"10%", 5, 1}, {"10%", 59, 5}, {"3", 1, 3}, {"100%", 257, ROLLING_BATCH_MAX}};
     size_t share = 0;
-    for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {
+    for (size_t i = 0; i < countof(good); i++) {
         assert_true(
             status_is_ok(rolling_share_parse("--x", good[i].text, good[i].count, &share, &msg)));
         assert_int_equal(share, good[i].share);
     }
     const char *const bad[] = {"", "0", "0%", "101%", "-1", "1.5", "%", "1%%", "99999999999"};
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         refused(rolling_share_parse("--x", bad[i], 10, &share, &msg), "--x");
     }
 }
@@ -428,7 +429,7 @@ static void an_upgrade_takes_a_finalized_cluster_of_the_oldest_release(void **)
         {.follower_speaks = "21-22", .web_builds = "w1=0.3.0,w2=0.4.0+1,w3=0.10.0,w4=1.0.0"},
         {.leader_speaks = "21-22", .oldest_agent = "20"}, /* That is a pool's last machine. */
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         assert_int_equal(upgrade_check(cases[i], 22).code, STATUS_OK);
     }
 }
@@ -449,7 +450,7 @@ static void an_upgrade_refuses_what_is_older_and_names_both_ways(void **)
         {{.web_builds = "w1=0.3.0,w2=0.2.0+1"},
          "gateway w2 (Skep 0.2.0+1) is older than 0.3.0: upgrade all gateways to 0.3.0"},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         const struct status s = upgrade_check(cases[i].running, 22);
         assert_int_equal(s.code, STATUS_UNSUPPORTED);
         refused(s, cases[i].says);

@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -10,8 +11,6 @@
 #include "proto/builders.h"
 
 #include <stdio.h>
-
-#define COUNT(list) (sizeof(list) / sizeof((list)[0]))
 
 static void each_input_changes_the_key(void **)
 {
@@ -39,10 +38,10 @@ static void each_input_changes_the_key(void **)
                                                {.mounts = {{.target = "a"}}, .mounts_count = 1},
                                                {.needs.gpu_count = 1},
                                                {.needs = {.layers = &packages, .layers_count = 1}}};
-    struct digest keys[COUNT(steps) + COUNT(layers)];
-    for (size_t i = 0; i < COUNT(keys); i++) {
-        struct step_layer l = i < COUNT(layers) ? layers[i] : (struct step_layer){};
-        l.steps = i < COUNT(layers) ? steps : &steps[i - COUNT(layers)];
+    struct digest keys[countof(steps) + countof(layers)];
+    for (size_t i = 0; i < countof(keys); i++) {
+        struct step_layer l = i < countof(layers) ? layers[i] : (struct step_layer){};
+        l.steps = i < countof(layers) ? steps : &steps[i - countof(layers)];
         l.count = 1;
         keys[i] = step_layer_key(&l);
         for (size_t k = 0; k < i; k++) {

@@ -1,6 +1,7 @@
 /* Every row of the command table: its help, its example, and what the parser makes of it. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -254,7 +255,7 @@ static void old_and_usual_names_send_the_same_request(void **)
         {"skep node ls", "skep node list", "nodes"},
         {"skep function describe f", "skep function get f", "function"},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         for (size_t k = 0; k < 2; k++) {
             struct parsed p;
             assert_int_equal(parse_line(&p, rows[i][k]), CLI_DONE);
@@ -277,7 +278,7 @@ static void options_and_a_second_argument_become_arguments_of_the_action(void **
         {"skep setting set key ''", "value=;"},
         {"skep pool set p --option a=1 --max 2 --option b=", "max=2;option=a=1;option=b=;"},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         struct parsed p;
         char sent[128] = "";
         assert_int_equal(parse_line(&p, rows[i][0]), CLI_DONE);
@@ -308,7 +309,7 @@ static void old_and_usual_options_set_the_same_fields(void **)
     parse_close(&p);
     static const char *const refused[] = {"skep cluster delete prod", "skep release promte f",
                                           "skep release", "skep call f --in a/b"};
-    for (size_t i = 0; i < sizeof refused / sizeof refused[0]; i++) {
+    for (size_t i = 0; i < countof(refused); i++) {
         assert_int_equal(parse_line(&p, refused[i]), CLI_USAGE);
         parse_close(&p);
     }
@@ -321,7 +322,7 @@ static bool is_namespaced(const struct verb_row *v)
 #define OBJECT_OF(name, permission, object, audit, handler) {.key = (name), .value = #object},
         QUERIES(OBJECT_OF) ACTIONS(OBJECT_OF)};
     const char *request = v->request.query != NULL ? v->request.query : v->request.action;
-    for (size_t i = 0; request != NULL && i < sizeof objects / sizeof objects[0]; i++) {
+    for (size_t i = 0; request != NULL && i < countof(objects); i++) {
         if (strcmp(objects[i].key, request) == 0 &&
             has_word(" NAMED ROLLBACK PROMOTE CACHE SCALE INVOCATION OWN REDRIVE ",
                      objects[i].value)) {
@@ -371,7 +372,7 @@ static void name_with_in_means_the_name_in_that_namespace(void **)
             {"cart", "--in default", (v->flags & OF_IMAGES) != 0 ? "default/cart" : "cart"},
             {"shop/cart", "--in sho", NULL},
             {"default/cart", "--in shop", NULL}};
-        for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        for (size_t i = 0; i < countof(cases); i++) {
             struct parsed p;
             const int code = parse_named(&p, v, cases[i][0], cases[i][1]);
             const bool right = cases[i][2] == NULL
@@ -397,7 +398,7 @@ static void in_qualifies_function_and_leaves_ids_alone(void **)
                                            "CPQVHX"},
                                           {"v-01", "shop/v-01"},
                                           {"i-pad", "shop/i-pad"}};
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         assert_int_equal(parse_named(&p, syntax_find("logs", NULL), rows[i][0], "--in shop"), 0);
         assert_string_equal(p.cli.args[0], rows[i][1]);
         parse_close(&p);
@@ -422,7 +423,7 @@ static void asking_for_help_never_runs_the_command(void **)
 {
     static const char *const lines[] = {"skep help node cordon n1 --reason", "skep help dev --data",
                                         "skep help node drain --"};
-    for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {
+    for (size_t i = 0; i < countof(lines); i++) {
         struct parsed p;
         (void)parse_line(&p, lines[i]);
         assert_null(p.verb);

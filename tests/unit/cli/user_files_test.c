@@ -6,6 +6,8 @@
 #include "common/cleanup.h"
 #include "tests/unit/config/folder.h"
 
+#include <stdcountof.h>
+
 #define BYTES(text) {(const uint8_t *)(text), sizeof(text) - 1}
 
 static char said[4096];
@@ -54,7 +56,7 @@ static void additions_to_a_secret_are_named(void **)
         {BYTES("\"horse\"\n"), "quotes"},
         {BYTES("caf\xe9"), "not UTF-8"},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         FILE *f = listen_open();
         secret_text_warn(f, rows[i].value);
         expect_said(f, rows[i].says);
@@ -112,7 +114,7 @@ static void each_takes_one_payload_per_line_or_says_why_not(void **)
         {"a\n\xef\xbb\xbfz\n", "a|\xef\xbb\xbfz|",
          "line 2: a carriage return, Ctrl-Z or byte-order mark"},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         FILE *f = listen_open();
         assert_string_equal(payloads_of(rows[i][0], f), rows[i][1]);
         expect_said(f, rows[i][2]);
@@ -146,7 +148,7 @@ static void a_deploy_under_gvisor_names_the_volumes_without_locks(void **)
     } rows[] = {{"gvisor", 4, "file locks in /cache, /shared, /host do not"},
                 {"gvisor", 1, ""},
                 {"cell", 4, ""}};
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         const struct function_spec spec = {.runtime = "c",
                                            .isolation = rows[i].isolation,
                                            .volumes = volumes,
@@ -209,7 +211,7 @@ static void watch_sees_uploaded_files_the_manifest_and_the_payload(void **)
     (void)folder_path(&f, "in.json", payload);
     static const char *const seen[] = {"lib/a.py", "skep.yaml", "in.json", "log"};
     uint64_t stamp = source_stamp(f.path, &unknown, payload);
-    for (size_t i = 0; i < 2 * (sizeof seen / sizeof seen[0]); i++) {
+    for (size_t i = 0; i < 2 * countof(seen); i++) {
         uint64_t before = stamp;
         text_put(&f, seen[i / 2], i % 2 == 0 ? "a" : "longer");
         stamp = source_stamp(f.path, &unknown, payload);
@@ -258,7 +260,7 @@ static void watch_sees_only_what_a_dockerfile_reads(void **)
     text_put(&f, "unread/a.js", "x");
     assert_int_equal(source_stamp(f.path, &scope, NULL), stamp);
     static const char *const seen[] = {"src/a.js", "Dockerfile", ".dockerignore"};
-    for (size_t i = 0; i < sizeof seen / sizeof seen[0]; i++) {
+    for (size_t i = 0; i < countof(seen); i++) {
         const uint64_t before = stamp;
         text_put(&f, seen[i], "edited");
         stamp = source_stamp(f.path, &scope, NULL);

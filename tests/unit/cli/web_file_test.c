@@ -1,6 +1,7 @@
 /* web.json as people save it. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -44,7 +45,7 @@ static void a_refusal_names_its_cause_but_not_the_token(void **)
                                           {"7", "not a JSON object"},
                                           {"{\"token\":\nskep}", "not valid JSON: line 2 column 4"},
                                           {"{\xe9}", "not valid UTF-8: line 1 column 1"}};
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         struct web_file f;
         struct errmsg msg = {.text = ""};
         struct status s = web_file_parse(bytes_of(rows[i][0], strlen(rows[i][0])), &f, &msg);

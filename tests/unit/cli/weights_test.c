@@ -4,6 +4,8 @@
 #include "common/function/image_ref.h"
 #include "tests/unit/config/folder.h"
 
+#include <stdcountof.h>
+
 #define GIB (UINT64_C(1) << 30)
 #define COMMIT "  commit 0123456789012345678901234567890123456789\n"
 #define SHA256 "abcdef0123456789abcdef0123456789abcdef0123456789abcdef0123456789"
@@ -134,7 +136,7 @@ static void sizes_must_match_the_files(void **)
     struct project p = {.arena = {}};
     struct build b = {.project = &p};
     struct model_section s;
-    for (size_t i = 0; i < sizeof rests / sizeof rests[0]; i++) {
+    for (size_t i = 0; i < countof(rests); i++) {
         const char *lock = build_text(&b, OLD_SECTION "  content 1 - x y\n%s", rests[i]);
         assert_false(model_lock_find(&b, lock, "a/b *.bin", &s));
     }
@@ -147,7 +149,7 @@ static void a_merge_conflict_keeps_the_commit_but_no_partial_list(void **)
     struct project p = {.arena = {}};
     struct build b = {.project = &p};
     struct model_section s;
-    for (size_t i = 0; i < sizeof markers / sizeof markers[0]; i++) {
+    for (size_t i = 0; i < countof(markers); i++) {
         const char *lock = build_text(&b, OLD_SECTION "%s\n  file zz\n", markers[i]);
         assert_false(model_lock_find(&b, lock, "a/b *.bin", &s));
         assert_string_equal(model_lock_commit(&b, lock, "a/b"),

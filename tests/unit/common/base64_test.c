@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -21,7 +22,7 @@ static void the_vectors_of_the_rfc_go_both_ways(void **)
 {
     static const char *const rows[][2] = {
         {"", ""}, {"f", "Zg=="}, {"fo", "Zm8="}, {"foo", "Zm9v"}, {"foobar", "Zm9vYmFy"}};
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         struct buffer text = {};
         assert_true(status_is_ok(base64_encode(bytes_of(rows[i][0], strlen(rows[i][0])), &text)));
         assert_true(
@@ -45,7 +46,7 @@ static void only_the_strict_decoder_refuses_what_may_be_cut(void **)
         {"Zg=", "f"}, {"Zg===", "f"}, {"Zh", "f"}, {"Zm9v=", "foo"}, {"====", ""}};
     uint8_t out[32];
     size_t size;
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         const struct bytes text = bytes_of(rows[i][0], strlen(rows[i][0]));
         assert_true(decodes_to(rows[i][0], rows[i][1]));
         assert_int_equal(base64_decode_strict(text, out, &size, NULL).code, STATUS_INVALID);
@@ -59,7 +60,7 @@ static void the_url_form_has_no_padding(void **)
                                           {"\xfb", "+w==", "-w"},
                                           {"\xfb\xff", "+/8=", "-_8"},
                                           {"\xfb\xff\xbf", "+/+/", "-_-_"}};
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         char text[BASE64_TEXT_BYTES(3)];
         const struct bytes data = bytes_of(rows[i][0], strlen(rows[i][0]));
         assert_int_equal(base64_format(data, BASE64_STANDARD, text), strlen(rows[i][1]));

@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -155,7 +156,7 @@ static void zones_agree_with_the_c_library(void **)
                                         "AEST-10AEDT,M10.1.0,M4.1.0/3",
                                         "EST5EDT,J60/0,J300/1:30",
                                         "<+1030>-10:30<+11>-11,M10.1.0,M4.1.0"};
-    for (size_t i = 0; i < sizeof rules / sizeof rules[0]; i++) {
+    for (size_t i = 0; i < countof(rules); i++) {
         struct zone z;
         assert_int_equal(zone_parse(rules[i], &z, NULL).code, STATUS_OK);
         assert_int_equal(setenv("TZ", rules[i], 1), 0);
@@ -175,7 +176,7 @@ static void zones_agree_with_the_c_library(void **)
                                       "CET-25",
                                       "CET-1CEST,M13.5.0,M10.5.0",
                                       "CET-1CEST,M3.5.0,M10.5.0x"};
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         struct zone z;
         assert_int_equal(zone_parse(bad[i], &z, NULL).code, STATUS_INVALID);
     }
@@ -201,7 +202,7 @@ static void what_people_write_becomes_what_every_version_reads(void **)
         {"@Every 1 d", "@every 24h"},
         {"*/60 * * * *", "*/60 * * * *"},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         char out[CRON_TEXT_BYTES_MAX + 1];
         struct errmsg msg = {.text = ""};
         if (!status_is_ok(cron_write(rows[i][0], out, &msg))) {
@@ -225,7 +226,7 @@ static void what_nobody_can_mean_is_refused(void **)
         {"# nothing", "minute is missing"},
         {"", "minute is missing"},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         char out[CRON_TEXT_BYTES_MAX + 1];
         struct errmsg msg = {.text = ""};
         assert_int_equal(cron_write(rows[i][0], out, &msg).code, STATUS_INVALID);
@@ -272,7 +273,7 @@ static void wrong_texts_are_refused_with_what_is_wrong(void **)
         {"@every 9999h", "1s to 8784h"},
         {"@every 1h 2h", "1h 2h"},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         struct cron c = {.every_ms = 7};
         struct errmsg msg = {.text = ""};
         assert_int_equal(cron_parse(rows[i].text, &c, &msg).code, STATUS_INVALID);
@@ -306,7 +307,7 @@ static void next_agrees_with_a_search_minute_by_minute(void **)
         "*/7 3,4 * * *",           "0 0 29 2 *",   "15 6 1-7 * 1",        "59 23 31 12 *",
         "*/59 */23 */30 */11 */6", "0 12 * 2 mon", "1-3,50 22 28-31 * *", "30 0 31 * 5",
     };
-    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+    for (size_t i = 0; i < countof(texts); i++) {
         struct cron c = parsed(texts[i]);
         time_t at = (time_t)(ms_of("2027-12-20T23:17:00Z") / 1000);
         time_t end = at + (time_t)(90 * 86400);

@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -74,7 +75,7 @@ static void parse_reads_every_form(void **)
         {"2027-01-31T08:30:00,500000000+00:00", UINT64_C(1801384200500)}, /* date -Ins */
         {"@1801384200", UINT64_C(1801384200000)},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         uint64_t ms = 1;
         struct errmsg msg;
         assert_int_equal(date_parse(rows[i].text, &ms, &msg).code, STATUS_OK);
@@ -112,7 +113,7 @@ static void parse_refuses_what_is_no_time(void **)
         "12027-01-31T08:30:00Z",
         "2027-01-31T08:30:00Z ",
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         uint64_t ms = 77;
         struct errmsg msg = {.text = ""};
         assert_int_equal(date_parse(rows[i], &ms, &msg).code, STATUS_INVALID);

@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -61,7 +62,7 @@ static void one_value_is_every_percentile(void **)
 {
     histogram_record(&h, UINT64_C(123456789));
     static const double percents[] = {0, 0.0001, 50, 99.99, 100};
-    for (size_t i = 0; i < sizeof percents / sizeof percents[0]; i++) {
+    for (size_t i = 0; i < countof(percents); i++) {
         assert_int_equal(histogram_percentile(&h, percents[i]), UINT64_C(123456789));
     }
 }

@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -18,7 +19,7 @@ static const struct id128 samples[] = {
     {UINT64_MAX, UINT64_MAX - 1},
     {UINT64_MAX, UINT64_MAX},
 };
-enum { SAMPLES = sizeof samples / sizeof samples[0] };
+enum { SAMPLES = countof(samples) };
 
 static void ids_survive_the_round_trip(void **)
 {
@@ -87,7 +88,7 @@ static void what_is_no_id_is_refused_and_out_untouched(void **)
         "v-0000000000000000000000000 ",
         "v-000000000000\3770000000000000",
     };
-    for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
+    for (size_t i = 0; i < countof(wrong); i++) {
         struct id128 out = {7, 7};
         struct errmsg msg = {""};
         assert_int_equal(id_parse(wrong[i], 'v', &out, &msg).code, STATUS_INVALID);
@@ -101,7 +102,7 @@ static void what_is_no_id_is_refused_and_out_untouched(void **)
 static void messages_quote_what_they_refuse(void **)
 {
     static const char *const wrong[] = {"v-\nlevel=error", "v-000000000\x1b[31m0000000000000"};
-    for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
+    for (size_t i = 0; i < countof(wrong); i++) {
         struct id128 id;
         struct digest digest;
         struct errmsg msg = {""};
@@ -136,11 +137,11 @@ static void names_hold_only_their_characters(void **)
     static const char *const wrong[] = {"",    ".",   "..",   "-a",  "_a",       "A",   "a/b", "/",
                                         "a b", "a\n", "a\\b", "a\"", "\xC3\xA9", "a:b", "a%2f"};
     struct name name;
-    for (size_t i = 0; i < sizeof right / sizeof right[0]; i++) {
+    for (size_t i = 0; i < countof(right); i++) {
         assert_int_equal(name_parse("node", right[i], strlen(right[i]), &name, NULL).code,
                          STATUS_OK);
     }
-    for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
+    for (size_t i = 0; i < countof(wrong); i++) {
         struct errmsg msg = {""};
         assert_int_equal(name_parse("node", wrong[i], strlen(wrong[i]), &name, &msg).code,
                          STATUS_INVALID);
@@ -198,11 +199,11 @@ static void a_qualified_name_has_one_spelling(void **)
     static const char *const wrong[] = {"",     "/",   "a/",   "/b",  "a/b/c", "a//b",
                                         "../b", "a/.", "a/..", "A/b", "a/b\n", "default/x"};
     struct name name;
-    for (size_t i = 0; i < sizeof right / sizeof right[0]; i++) {
+    for (size_t i = 0; i < countof(right); i++) {
         assert_int_equal(qname_parse("f", right[i], strlen(right[i]), &name, NULL).code, STATUS_OK);
         assert_string_equal(name.text, right[i]);
     }
-    for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
+    for (size_t i = 0; i < countof(wrong); i++) {
         struct errmsg msg = {""};
         assert_int_equal(qname_parse("secret", wrong[i], strlen(wrong[i]), &name, &msg).code,
                          STATUS_INVALID);

@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -65,7 +66,7 @@ static void values_that_need_quotes_get_them(void **)
 {
     static const char *const needy[] = {"",         "a b", "a=b",  "a\"b",    "a\\b",
                                         "\x1b[31m", "\t",  "\x7f", "\xC3\xA9"};
-    for (size_t i = 0; i < sizeof needy / sizeof needy[0]; i++) {
+    for (size_t i = 0; i < countof(needy); i++) {
         const struct log_field fields[] = {LOG_STR("k", needy[i])};
         format_line(LOG_FORMAT_KV, "e", fields, 1);
         const char *value = strstr(line, " k=");
@@ -147,7 +148,7 @@ static void json_of_bytes_that_are_not_utf8_is_still_json(void **)
 {
     static const char *const texts[] = {"\xFF", "a\x80", "\xC3", "\xED\xA0\x80",
                                         "\xF5\x80\x80\x80"};
-    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+    for (size_t i = 0; i < countof(texts); i++) {
         const struct log_field fields[] = {LOG_STR("k", texts[i])};
         format_line(LOG_FORMAT_JSON, "e", fields, 1);
         json_decref(parse());

@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -69,7 +70,7 @@ static void no_bytes_still_give_a_pointer(void **)
 {
     void *p[] = {mem_alloc(0), mem_zalloc(0, 8), mem_zalloc(8, 0), mem_realloc(NULL, 0),
                  mem_dup(NULL, 0)};
-    for (size_t i = 0; i < sizeof p / sizeof p[0]; i++) {
+    for (size_t i = 0; i < countof(p); i++) {
         assert_non_null(p[i]);
         mem_free(p[i]);
     }

@@ -1,6 +1,7 @@
 /* Many daemons' metrics in one text: what is merged, and what no daemon may say. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -93,7 +94,7 @@ static void a_bad_text_is_refused_whole_and_names_its_line(void **)
         A "\n",
     };
     struct metrics_merge m = {.bytes_max = 4096};
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         assert_int_equal(add(&m, "s1", bad[i]), STATUS_INVALID);
         assert_non_null(strstr(msg.text, "line 3: "));
     }

@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -136,11 +137,11 @@ static void bytes_that_are_not_utf8_are_replaced(void **)
         {"7\xE2\x82", "7??"},                       /* cut short */
         {"8\xF0\x9F\x90\x9D", "8\xF0\x9F\x90\x9D"}, /* a bee */
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         counter_add(metrics_counter(m, &calls, METRIC_LABELS({"v", rows[i].value})), 1);
     }
     print();
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         char series[64];
         (void)snprintf(series, sizeof series, "skep_calls_total{v=\"%s\"}", rows[i].printed);
         assert_value(series, "1");
@@ -193,13 +194,13 @@ static void numbers_keep_their_digits(void **)
         {"ninf", -__builtin_inf(), "-Inf"},
         {"nan", __builtin_nan(""), "NaN"},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         gauge_set(metrics_gauge(m, &nodes, METRIC_LABELS({"v", rows[i].name})), rows[i].value);
     }
     counter_add(metrics_counter(m, &calls, METRIC_NO_LABELS), UINT64_MAX);
     counter_add(metrics_counter(m, &cpu, METRIC_NO_LABELS), 1500001);
     print();
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         char series[64];
         (void)snprintf(series, sizeof series, "skep_nodes{v=\"%s\"}", rows[i].name);
         assert_value(series, rows[i].printed);
@@ -422,7 +423,7 @@ static void judge_refuses_wrong_texts(void **)
          "a_count 1\n"),
         "# HELP a x\n# TYPE a histogram\na_bucket{le=\"+Inf\"} 1\na_sum 1\n",
     };
-    for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
+    for (size_t i = 0; i < countof(wrong); i++) {
         if (exposition_error(bytes_of(wrong[i], strlen(wrong[i]))) == NULL) {
             print_error("accepted: %s\n", wrong[i]);
             fail();

@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -13,7 +14,7 @@ static const char *of_verbs(const char *text, char out[NEAREST_BYTES_MAX + 1])
 {
     static const char *const verbs[] = {"deploy", "call", "cancel", "node", "n12", "ps"};
     struct nearest n = nearest_to(text);
-    for (size_t i = 0; i < sizeof verbs / sizeof verbs[0]; i++) {
+    for (size_t i = 0; i < countof(verbs); i++) {
         nearest_offer(&n, verbs[i]);
     }
     memcpy(out, n.name, sizeof n.name);

@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -20,7 +21,7 @@ static void escapes_of_either_case_and_plus_are_decoded_once(void **)
 static void an_escape_needs_two_digits(void **)
 {
     char texts[][8] = {"%", "%4", "%4g", "%g4", "%+4", "%%41"};
-    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+    for (size_t i = 0; i < countof(texts); i++) {
         size_t size;
         assert_int_equal(percent_escape_read(texts[i]), -1);
         assert_false(percent_decode(texts[i], &size));

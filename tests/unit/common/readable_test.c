@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -29,7 +30,7 @@ static void bytes_are_short(void **)
         {(UINT64_C(1) << 30) - 1, "1Gi"}, /* not 1024Mi */
         {UINT64_MAX, "16Ei"},
     };
-    for (size_t i = 0; i < sizeof table / sizeof table[0]; i++) {
+    for (size_t i = 0; i < countof(table); i++) {
         char text[READABLE_BYTES];
         readable_bytes(table[i].bytes, text);
         assert_string_equal(text, table[i].text);
@@ -54,7 +55,7 @@ static void durations_have_two_units_at_most(void **)
         {604800 * UINT64_C(1000000), "7d"},
         {UINT64_MAX, "213503982d8h"},
     };
-    for (size_t i = 0; i < sizeof table / sizeof table[0]; i++) {
+    for (size_t i = 0; i < countof(table); i++) {
         char text[READABLE_BYTES];
         readable_duration(table[i].us, text);
         assert_string_equal(text, table[i].text);
@@ -92,7 +93,7 @@ static void the_key_tells_the_unit(void **)
     assert_false(readable_field("_ms", 3, NOW_MS, text));
     assert_string_equal(text, "same");
     assert_int_equal(readable_key("gpu_count"), 9);
-    for (size_t i = 0; i < sizeof table / sizeof table[0]; i++) {
+    for (size_t i = 0; i < countof(table); i++) {
         assert_true(readable_field(table[i].key, table[i].value, NOW_MS, text));
         assert_string_equal(text, table[i].text);
         assert_int_equal(readable_key(table[i].key), table[i].size);

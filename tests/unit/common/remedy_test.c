@@ -1,6 +1,7 @@
 /* The manifest key that an error names. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -52,7 +53,7 @@ static void errors_of_several_runtimes_name_their_keys(void **)
         {"ImportError: cannot import name 'A' from 'b' (/usr/lib64/python3.12/site-packages/b.py)",
          "packages.isolated", REMEDY_MIXED_PACKAGES},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         assert_non_null(strstr(advice(rows[i].text, rows[i].facts), rows[i].key));
         assert_true(rows[i].facts == 0 || strstr(advice(rows[i].text, 0), rows[i].key) == NULL);
     }

@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -37,7 +38,7 @@ static void every_code_has_its_name_and_wire_number(void **)
         {STATUS_CONFLICT, 17, "CONFLICT"},
         {STATUS_INTERNAL, 18, "INTERNAL"},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         assert_int_equal((unsigned)rows[i].code, rows[i].number);
         assert_string_equal(status_name(rows[i].code), rows[i].name);
         assert_true(status_text(rows[i].code)[0] != '\0');

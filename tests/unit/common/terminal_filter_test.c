@@ -1,6 +1,7 @@
 /* What reaches a terminal of other people's bytes. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -18,7 +19,7 @@ static void controls_are_replaced_wherever_a_text_is_divided(void **)
                                            "\xc2\xa0\xc3\x9f\xe2\x80\x9b\xf0\x9f\x98\x80"},
                                           {"\x9b \xc3\xa4\x9b \xff\x9b", "? \xc3\xa4? \xff?"},
                                           {"\xc2\x9b \xe2\xc2\xc2\x9b \xc2", "\xc2? \xe2?\xc2? ?"}};
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         for (size_t cut = 0; cut <= strlen(rows[i][0]); cut++) {
             struct terminal_filter f = {};
             char out[2 * TERMINAL_FILTER_BYTES];

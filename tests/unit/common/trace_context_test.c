@@ -3,12 +3,12 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
 #include <cmocka.h>
 
-#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 #define TRACE "0123456789abcdef0123456789abcdef"
 #define IDS TRACE "-00000000000000a1"
 #define PARENT "00-" IDS "-01"
@@ -86,7 +86,7 @@ static void an_invalid_traceparent_takes_its_tracestate_along(void **)
         "00-" TRACE "-00000000000000A1-01",
         "00-" TRACE "0-0000000000000a1-01",
     };
-    for (size_t i = 0; i < COUNT(invalid); i++) {
+    for (size_t i = 0; i < countof(invalid); i++) {
         expect(invalid[i], "a=1", "");
     }
 }
@@ -98,7 +98,7 @@ static void a_tracestate_loses_blanks_and_repeated_keys(void **)
     expect_state("a=1,ab=2,a=3,a=4,ab=5", "a=1,ab=2");
     struct trace_context room;
     const struct bytes headers[] = {text("a=1"), text(""), text("b=2,a=3")};
-    assert_true(bytes_equal(trace_context_parse(text(PARENT), headers, COUNT(headers), &room),
+    assert_true(bytes_equal(trace_context_parse(text(PARENT), headers, countof(headers), &room),
                             text(PARENT "a=1,b=2")));
 }
 
@@ -107,7 +107,7 @@ static void an_invalid_tracestate_is_dropped_alone(void **)
     static const char *const invalid[] = {"z=1,a",    "z=1,a=",    "z=1,=1",     "z=1,A=1",
                                           "z=1,@a=1", "z=1,a =1",  "z=1,a=b=c",  "z=1,a=b\tc",
                                           "a.b=1",    "a=b\r\nc:", "a=\xc3\xa9", "a=\x7f"};
-    for (size_t i = 0; i < COUNT(invalid); i++) {
+    for (size_t i = 0; i < countof(invalid); i++) {
         expect_state(invalid[i], "");
     }
 }
@@ -149,7 +149,7 @@ static void only_a_parsed_context_passes_the_check(void **)
 {
     static const char *const others[] = {"00", "01-" IDS "-01", PARENT " a=1",
                                          PARENT "a=1\r\nb: 2"};
-    for (size_t i = 0; i < COUNT(others); i++) {
+    for (size_t i = 0; i < countof(others); i++) {
         assert_int_equal(trace_context_checked(text(others[i])).size, 0);
     }
     char id[TRACE_ID_STRING_BYTES];

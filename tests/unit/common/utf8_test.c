@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -44,7 +45,7 @@ static void malformed_starts_have_no_size(void **)
         "\xF1\x80\x80",
         "\xF1\x80\x80\xC0",
     };
-    for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
+    for (size_t i = 0; i < countof(wrong); i++) {
         assert_int_equal(utf8_size(wrong[i]), 0);
     }
 }
@@ -59,7 +60,7 @@ static void texts_of_strangers_fit_into_json(void **)
         {"gr\xFCn \xC3", "gr?n ?"},
         {"\xFF\xFE", "?"},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         json_t *json = json_text(cases[i].text);
         assert_string_equal(json_string_value(json), cases[i].json);
         json_decref(json);

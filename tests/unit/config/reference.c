@@ -4,6 +4,7 @@
 #include "common/check.h"
 #include "common/config/config_table.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -106,7 +107,7 @@ static struct status rows_print(const struct config_key *keys, const char *list,
 
 static struct status page_print(const char *old, struct errmsg *msg)
 {
-    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+    for (size_t i = 0; i < countof(files); i++) {
         const char *heading = strstr(old, files[i].heading);
         const char *table = heading != NULL ? strstr(heading, "\n|") : NULL;
         const char *next = heading != NULL ? strstr(heading + 1, "\n## ") : NULL;

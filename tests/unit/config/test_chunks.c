@@ -2,6 +2,8 @@
 #include "common/store/chunks.h"
 #include "tests/unit/config/folder.h"
 
+#include <stdcountof.h>
+
 struct store_state {
     struct folder folder;
     char path[PATH_BYTES];
@@ -216,7 +218,7 @@ static void damage_on_disk_is_corrupt_and_can_be_mended(void **state)
 {
     static const char *const damages[] = {"hellO", "hell", "", "hello, world"};
     struct store_state *s = opened(state);
-    for (size_t i = 0; i < sizeof damages / sizeof damages[0]; i++) {
+    for (size_t i = 0; i < countof(damages); i++) {
         char path[PATH_BYTES];
         struct buffer out = {};
         struct errmsg msg = {""};

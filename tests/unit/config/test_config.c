@@ -4,6 +4,7 @@
 #include "common/mem.h"
 #include "tests/unit/config/folder.h"
 
+#include <stdcountof.h>
 #include <sys/statvfs.h>
 
 static uint64_t disk_gib;
@@ -119,7 +120,7 @@ static void a_short_scheduler_file_gets_defaults(void **)
 static void limits_follow_the_disk_between_the_old_default_and_the_maximum(void **)
 {
     static const uint64_t cases[][2] = {{10, 64}, {1000, 800}, {1 << 20, 64 << 10}};
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         disk_gib = cases[i][0];
         struct scheduler_config *s = scheduler_of(
             "cluster: c\nid: s9\nlisten: 127.0.0.1:7400\ndata: /disk/new/s\nca: /a\ncert: /b\n"
@@ -149,7 +150,7 @@ static void a_seal_has_a_cluster_key_of_a_known_form(void **)
         {"{cluster_key: \"file:/k\", clusterkey: x}",
          "s.yaml:9: seal.clusterkey: unknown key; did you mean cluster_key?"},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         char text[1024];
         struct scheduler_config *c = NULL;
         struct errmsg msg = {""};
@@ -248,7 +249,7 @@ static void an_alias_sets_what_its_key_sets(void **)
         SMALL_AGENT "cells: {pool: 9, canary: /p}\n"
                     "network: {pool: 10.9.0.0/16, pool6: \"[fd09::]/48\"}\n",
     };
-    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+    for (size_t i = 0; i < countof(texts); i++) {
         struct agent_config *c = agent_of(texts[i]);
         assert_int_equal(c->cells_prewarmed, 9);
         assert_string_equal(c->cells_probe, "/p");
@@ -324,7 +325,7 @@ static void values_that_cannot_be_are_refused(void **)
         {"advertise: 10.0.0.7:7401\n", "a:8: advertise: needs the key listen"},
         {"listen: 10.0.0.7\n", "a:8: listen: "},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         char text[512];
         struct agent_config *c = NULL;
         struct errmsg msg = {""};
@@ -374,10 +375,10 @@ static void addresses_are_host_and_port(void **)
                                       "http://h:1",
                                       "h:99999999999999999999999"};
     struct errmsg msg;
-    for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {
+    for (size_t i = 0; i < countof(good); i++) {
         assert_true(status_is_ok(address_check(good[i], 1, &msg)));
     }
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         assert_false(status_is_ok(address_check(bad[i], 1, &msg)));
     }
     assert_true(status_is_ok(address_check("h:0", 0, &msg)));
@@ -570,7 +571,7 @@ static void access_is_off_without_its_section(void **)
 static void every_boolean_key_takes_every_spelling(void **)
 {
     static const char *const words[] = {"no", "yes", "false", "true", "False", "True", "OFF", "ON"};
-    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+    for (size_t i = 0; i < countof(words); i++) {
         char text[2048];
         bool on = i % 2 == 1;
         (void)snprintf(text, sizeof text,
@@ -616,7 +617,7 @@ static void empty_sections_and_harmless_keys_load_with_a_warning(void **)
     static const char *const warnings[] = {
         "line=9 key=seal\n",  "key=access\n",         "key=backup\n",     "key=cells.root\n",
         "key=cells.io_bps\n", "key=network.egress\n", "key=http.listen\n"};
-    for (size_t i = 0; i < sizeof warnings / sizeof warnings[0]; i++) {
+    for (size_t i = 0; i < countof(warnings); i++) {
         assert_non_null(strstr(logged, warnings[i]));
     }
     scheduler_config_close(s);
@@ -635,7 +636,7 @@ static void a_gateway_waits_up_to_an_hour_for_its_requests(void **)
                 {"shutdown_timeout: 0", 0},
                 {"shutdown_timeout: 1h", 3600000},
                 {"shutdown_timeout: 3600001ms", -1}};
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         char text[512];
         struct web_config *w = NULL;
         (void)snprintf(text, sizeof text,
@@ -663,7 +664,7 @@ static void a_gateways_keys_for_functions_are_checked(void **)
         {"http: {hosts: [a.test, B.test]}", "http.hosts[1]"},
         {"http: {proxies: [proxy]}", "http.proxies[0]"},
         {"http: {certificates: [{certificate: /c}]}", "key"}};
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         char text[768];
         struct web_config *w = NULL;
         struct errmsg msg = {.text = ""};

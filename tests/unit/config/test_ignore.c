@@ -3,6 +3,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
@@ -76,7 +77,7 @@ static const struct row git[] = {
 
 static void patterns_match_as_gits(void **)
 {
-    for (size_t i = 0; i < sizeof git / sizeof git[0]; i++) {
+    for (size_t i = 0; i < countof(git); i++) {
         char path[64] = "";
         struct ignore r = rules(git[i].pattern);
         memcpy(path, git[i].path, strnlen(git[i].path, sizeof path - 1));
@@ -153,7 +154,7 @@ static void a_rule_that_cannot_work_gets_a_warning(void **)
         {"\"my keys\"", "is in quotes"},
         {"# caf\xe9\n  # note\n\\#a\nmy\\ keys\n*.py[cod]\ncaf\xc3\xa9  \r\n", NULL},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         struct ignore r = rules(rows[i][0]);
         const char *says = rows[i][1];
         assert_int_equal(r.warnings.size > 0, says != NULL);

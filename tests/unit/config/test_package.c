@@ -5,6 +5,7 @@
 #include "tests/unit/config/tar.h"
 
 #include <dirent.h>
+#include <stdcountof.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 
@@ -263,7 +264,7 @@ static void outward_links_are_not_packed(void **)
 {
     static const char *const targets[] = {"/etc/passwd", "..",      "../x",   "../../x",
                                           "a/../../x",   "./../..", "lib/..", ""};
-    for (size_t i = 0; i < sizeof targets / sizeof targets[0] - 1; i++) {
+    for (size_t i = 0; i < countof(targets) - 1; i++) {
         struct folder f;
         folder_open(&f);
         link_put(&f, "link", targets[i]);
@@ -295,7 +296,7 @@ static void links_inside_are_packed_in_every_spelling(void **)
         {"models/v2/l", "/tmp/%s/models", ".."},
         {"models/l", "/tmp/%s/models/v2/m", "v2/m"},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         struct folder f, out;
         struct errmsg msg = {""};
         char target[PATH_BYTES], path[PATH_BYTES], got[PATH_BYTES] = "";
@@ -347,7 +348,7 @@ static void a_nested_skepignore_applies_below_its_directory(void **)
     folder_put(&f, "keys/old");
     folder_put(&f, "keys2");
     folder_put(&f, "gone");
-    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+    for (size_t i = 0; i < countof(files); i++) {
         text_put(&f, files[i], "x");
     }
     link_put(&f, "via", "keys");
@@ -394,7 +395,7 @@ static void unprintable_names_are_not_packed(void **)
                                         "\xc0\xaf", "\xed\xa0\x80", "\xc2\x85"};
     static const char *const quoted[] = {"a\\x0ab",    "\\xff",           "\\x1b[31m",
                                          "\\xc0\\xaf", "\\xed\\xa0\\x80", "\\xc2\\x85"};
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         struct folder f;
         char message[256];
         folder_open(&f);
@@ -503,7 +504,7 @@ static void paths_that_leave_the_folder_are_refused(void **)
 {
     static const char *const paths[] = {"../evil", "/evil",  "a/../../evil", "..",
                                         ".",       "./evil", "a//b",         ""};
-    for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
+    for (size_t i = 0; i < countof(paths); i++) {
         struct buffer archive = {};
         char message[128];
         tar_file(&archive, "good", "x");
@@ -518,7 +519,7 @@ static void paths_that_leave_the_folder_are_refused(void **)
 static void links_that_leave_the_folder_are_refused(void **)
 {
     static const char *const targets[] = {"/etc", "..", "../..", "a/../..", "./..", "../evil"};
-    for (size_t i = 0; i < sizeof targets / sizeof targets[0]; i++) {
+    for (size_t i = 0; i < countof(targets); i++) {
         struct buffer archive = {};
         tar_header(&archive, TAR_SYMLINK, "link", targets[i], 0);
         tar_end(&archive);

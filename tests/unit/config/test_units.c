@@ -2,6 +2,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
@@ -73,7 +74,7 @@ static void durations_are_milliseconds(void **)
     assert_int_equal(parsed(UNIT_DURATION, "2w"), 14 * 86400000);
     static const char *const bad[] = {"5",      "90",    "30m1h", "1h30", "1m1m",  "0.5ms", "1M",
                                       "1h-30m", "1h,5m", "1 2 s", "m",    "1 s x", "1.5.5s"};
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         assert_int_equal(refused(UNIT_DURATION, bad[i], strlen(bad[i])), STATUS_INVALID);
     }
     struct errmsg msg;
@@ -122,7 +123,7 @@ static void rates_are_billionths_a_second(void **)
     assert_int_equal(refused(UNIT_RATE, "10/s/s", 6), STATUS_INVALID);
     assert_int_equal(refused(UNIT_RATE, "1./s", 4), STATUS_INVALID);
     static const char *const same[] = {"10/s", "7/h", "1/d", "1.666/s", "0.000000001/s", "5/m"};
-    for (size_t i = 0; i < sizeof same / sizeof same[0]; i++) {
+    for (size_t i = 0; i < countof(same); i++) {
         char text[UNIT_STRING_BYTES];
         unit_format(UNIT_RATE, parsed(UNIT_RATE, same[i]), text);
         assert_string_equal(text, same[i]);
@@ -144,7 +145,7 @@ static void signs_and_other_bases_are_refused(void **)
 {
     static const char *const bad[] = {"",    "-1",   "+1", "1 1",      "_1", "0x1", " ",
                                       "1e3", "1__0", "1_", "\xc2\xbd", ".",  "_"};
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         for (int unit = UNIT_COUNT; unit < UNITS_COUNT; unit++) {
             assert_int_equal(refused((enum unit)unit, bad[i], strlen(bad[i])), STATUS_INVALID);
         }
@@ -169,7 +170,7 @@ static void what_is_formatted_reads_back(void **)
 {
     static const uint64_t values[] = {0,       1,       10,      999,     1000, 1500,      60000,
                                       3600000, 5400000, 1 << 10, 3 << 20, 1025, UINT64_MAX};
-    for (size_t i = 0; i < sizeof values / sizeof values[0]; i++) {
+    for (size_t i = 0; i < countof(values); i++) {
         for (int unit = UNIT_COUNT; unit < UNITS_COUNT; unit++) {
             char text[UNIT_STRING_BYTES];
             unit_format((enum unit)unit, values[i], text);

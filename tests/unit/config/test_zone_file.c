@@ -3,6 +3,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -30,7 +31,7 @@ static void nine_comes_once_a_day_in_irregular_zones(void **)
                                         "America/Nuuk"};
     struct cron nine;
     assert_int_equal(cron_parse("0 9 * * *", &nine, NULL).code, STATUS_OK);
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         const struct zone z = zone_named(names[i]);
         assert_int_equal(setenv("TZ", names[i], 1), 0);
         tzset();
@@ -73,7 +74,7 @@ static void exceptions_are_ordered_and_bounded(void **)
                                       "1/2/0,", "1/2/100000", "1/99999999999999999999/0"};
     char text[ZONE_EXCEPTIONS_BYTES_MAX + 64] = "", again[ZONE_EXCEPTIONS_BYTES_MAX + 1];
     struct zone z;
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         assert_int_equal(zone_parse_exceptions(bad[i], &z, NULL).code, STATUS_INVALID);
     }
     for (int i = 0; i < ZONE_EXCEPTIONS_MAX; i++) {

@@ -1,6 +1,7 @@
 /* Rules of network.egress, and the texts that nft gets of them. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -202,7 +203,7 @@ static void the_first_release_s_cells_are_read(void **)
     assert_string_equal(text, "100.64.128.3/32");
     ip_range_format(&cell.place.cell6, text);
     assert_string_equal(text, "fd53:6b65:70ea::3/128");
-    assert_int_equal(cell.count, sizeof rules / sizeof *rules);
+    assert_int_equal(cell.count, countof(rules));
     for (size_t i = 0; i < cell.count; i++) {
         char rule[EGRESS_RULE_BYTES];
         egress_rule_format(&cell.rules[i], rule);

@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -118,7 +119,7 @@ static void mistakes_are_named(void **)
         {FILE_WITH("{\"mounts\": [{\"hostPath\": \"a\"}]}"), "hostPath: not a plain",
          STATUS_INVALID},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         struct cdi_spec s;
         struct errmsg msg = {""};
         assert_int_equal(parse(rows[i].text, false, &s, &msg).code, rows[i].code);
@@ -282,7 +283,7 @@ static void libraries_and_programs_lie_in_folders_of_their_own(void **)
         {"/etc/vulkan/icd.json", CELL_DRIVER_FILES "/etc/vulkan/icd.json"},
         {CELL_DRIVER_LIBRARIES "/os.so", CELL_DRIVER_FILES "/usr/lib/os.so"},
     };
-    assert_int_equal(e.links_count, sizeof links / sizeof links[0]);
+    assert_int_equal(e.links_count, countof(links));
     for (size_t i = 0; i < e.links_count; i++) {
         assert_string_equal(e.links[i].inside, links[i][0]);
         assert_string_equal(e.links[i].outside, links[i][1]);

@@ -1,6 +1,7 @@
 /* When an image may use its own libcuda. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -55,7 +56,7 @@ static void the_card_the_image_the_manifest_and_snapshots_decide(void **)
         {"L4", "580.1", "13.0", REQUIRE "cuda>=14.0", "memory", "", 580},
         {"L4", "570.1", "12.8", REQUIRE "cuda>=12.9", "memory", "", 570},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         if (branch_of(&rows[i]) != rows[i].branch) {
             fail_msg("row %zu gives %u", i, branch_of(&rows[i]));
         }

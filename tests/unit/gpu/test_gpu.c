@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -387,10 +388,10 @@ static void xids_mean_what_the_catalogue_says(void **)
 {
     static const uint32_t well[] = {8, 13, 31, 43, 45, 63, 68, 69, 92, 94, 100, 109, 137};
     static const uint32_t failed[] = {46, 48, 62, 64, 74, 79, 95, 110, 119, 120, 140, 143, 999};
-    for (size_t i = 0; i < sizeof well / sizeof well[0]; i++) {
+    for (size_t i = 0; i < countof(well); i++) {
         assert_int_equal(xid_health(well[i]), GPU_HEALTH_OK);
     }
-    for (size_t i = 0; i < sizeof failed / sizeof failed[0]; i++) {
+    for (size_t i = 0; i < countof(failed); i++) {
         assert_int_equal(xid_health(failed[i]), GPU_HEALTH_FAILED);
     }
     assert_int_equal(xid_health(54), GPU_HEALTH_DEGRADED);
@@ -426,7 +427,7 @@ static void the_memory_s_errors_are_its_health(void **)
         {"0.pages=2\n0.pages_pending=0\n", GPU_HEALTH_OK, ""},
         {"code.nvmlDeviceGetPowerUsage=16\n", GPU_HEALTH_FAILED, "needs a reset"},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         struct fake f;
         char says[512];
         (void)snprintf(says, sizeof says, "count=1\n0.uuid=GPU-1\n%s", cases[i].says);

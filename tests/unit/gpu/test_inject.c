@@ -3,6 +3,8 @@
 #include "agent/gpu/inject.h"
 #include "tests/unit/config/folder.h"
 
+#include <stdcountof.h>
+
 #define HEAD "---\ncdiVersion: 0.5.0\nkind: nvidia.com/gpu\n"
 #define DEVICE(name, node)                                                                         \
     "- {name: '" name "', containerEdits: {deviceNodes: [{path: /dev/" node                        \
@@ -70,7 +72,7 @@ static void a_device_node_must_have_the_drivers_minor_number(void **)
         {HEAD "devices:\n" DEVICE("GPU-a", "nvidia10"), "/dev/nvidia10" FIX},
         {HEAD "devices:\n" DEVICE("GPU-a", "nvidiactl"), "lacks /dev/nvidia1" FIX},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         text_put(&folder, "a.yaml", rows[i][0]);
         expect(rows[i][1]);
     }
@@ -123,10 +125,10 @@ static void driver_put(void)
         "lib64/libcuda.so.999.1",   "lib64/libnvidia-nvvm70.so.4",   "lib64/libnvcuvid.so.998.1",
         "lib64/libother.so.1",      "lib64/libnvoptix.so.999.1.sig", "bin/nvidia-smi",
         "OpenCL/vendors/nvidia.icd"};
-    for (size_t i = 0; i < sizeof directories / sizeof directories[0]; i++) {
+    for (size_t i = 0; i < countof(directories); i++) {
         folder_put(&folder, directories[i]);
     }
-    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+    for (size_t i = 0; i < countof(files); i++) {
         text_put(&folder, files[i], "");
     }
     link_put(&folder, "nvidiactl", "/dev/null");

@@ -1,6 +1,7 @@
 /* Parking the device memory of another process through a libcuda of the same ABI. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -529,7 +530,7 @@ static void names_of_gpus_are_read(void **)
                      STATUS_OK);
     assert_memory_equal(uuid.bytes, "\x01\x23\xab\xcd", 4);
     assert_int_equal(uuid.bytes[15], 0xff);
-    for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
+    for (size_t i = 0; i < countof(wrong); i++) {
         assert_int_equal(cuda_uuid_parse(wrong[i], &uuid, &msg).code, STATUS_INVALID);
     }
 }

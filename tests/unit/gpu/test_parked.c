@@ -1,6 +1,7 @@
 /* Which instances can be made of a snapshot with device memory. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -24,7 +25,7 @@ static struct gpu_inventory node(const char *driver, const char *cuda)
                                   .driver = driver,
                                   .cuda = cuda,
                                   .gpus = devices,
-                                  .gpus_count = sizeof devices / sizeof devices[0]};
+                                  .gpus_count = countof(devices)};
 }
 
 /* One made on that device, and asked for on the other. */

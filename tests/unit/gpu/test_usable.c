@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -69,7 +70,7 @@ static void a_failed_check_is_repeated_at_growing_intervals(void **)
 {
     static const uint64_t seconds[] = {2, 4, 8, 16, 32, 60, 60};
     uint64_t now_us = 0;
-    for (size_t i = 0; i < sizeof seconds / sizeof seconds[0]; i++) {
+    for (size_t i = 0; i < countof(seconds); i++) {
         check("A", "the cause", now_us);
         driver[0].xid_count++; /* A check that causes errors does not hasten the next. */
         (void)read_again();

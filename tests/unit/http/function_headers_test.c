@@ -3,11 +3,11 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <string.h>
 
 #include <cmocka.h>
 
-#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 #define OURS                                                                                       \
     "x-forwarded-for: 192.0.2.1\r\nx-forwarded-proto: https\r\nx-forwarded-host: f.test\r\n"
 #define GET "GET /a?b=c HTTP/1.1\r\nhost: f.test\r\n"
@@ -54,7 +54,7 @@ static void the_clients_framing_is_replaced(void **)
                                           {"proxy", "evil"},
                                           {"skep-invocation", "forged"},
                                           {"skep_user", "forged"}};
-    struct http_request r = request_of(headers, COUNT(headers));
+    struct http_request r = request_of(headers, countof(headers));
     r.body = bytes_of("abc", 3);
     request_expect(r, (struct function_header_rules){},
                    GET "text: kept\r\n" OURS "content-length: 3\r\n\r\nabc");
@@ -65,7 +65,7 @@ static void forwarded_headers_are_kept_only_from_a_proxy(void **)
     const struct http_header headers[] = {{"x-forwarded-for", "a"}, {"x-forwarded-for", "b"},
                                           {"x_forwarded_for", "c"}, {"x-forwarded-proto", "http"},
                                           {"forwarded", "for=a"},   {"x-real-ip", "a"}};
-    struct http_request r = request_of(headers, COUNT(headers));
+    struct http_request r = request_of(headers, countof(headers));
     request_expect(r, (struct function_header_rules){}, GET OURS "\r\n");
     r.address = "[2001:db8::1]:5000";
     request_expect(r, (struct function_header_rules){.behind_proxy = true},
@@ -81,7 +81,7 @@ static void skeps_credentials_never_reach_the_function(void **)
                                           {"authorization", "Basic YTpi"},
                                           {"cookie", "login=1; a=2; login2=3;login =4"},
                                           {"cookie", "login=5"}};
-    const struct http_request r = request_of(headers, COUNT(headers));
+    const struct http_request r = request_of(headers, countof(headers));
     request_expect(r, (struct function_header_rules){.own_cookie = "login"},
                    GET "authorization: Basic YTpi\r\ncookie: a=2; login2=3\r\n" OURS "\r\n");
 }
@@ -109,7 +109,7 @@ static void a_token_passes_in_no_header(void **)
         {"sec-websocket-protocol", TOKEN},
         {"x-metric", "skep_agent_" DIGITS},
         {"x-empty", ""}};
-    const struct http_request r = request_of(headers, COUNT(headers));
+    const struct http_request r = request_of(headers, countof(headers));
     request_expect(r, (struct function_header_rules){},
                    GET "x-api-key: own\r\nauthorization: Bearer own\r\ncookie: b=2\r\n"
                        "sec-websocket-protocol: chat, v2\r\nx-metric: skep_agent_" DIGITS
@@ -120,7 +120,7 @@ static void only_a_websocket_handshake_upgrades(void **)
 {
     const struct http_header headers[] = {{"connection", "keep-alive, Upgrade"},
                                           {"upgrade", "WebSocket"}};
-    struct http_request r = request_of(headers, COUNT(headers));
+    struct http_request r = request_of(headers, countof(headers));
     request_expect(r, (struct function_header_rules){},
                    GET OURS "connection: upgrade\r\nupgrade: websocket\r\n\r\n");
     r.old = true;
@@ -203,7 +203,7 @@ static void a_long_connection_header_is_not_searched(void **)
     const struct http_header headers[] = {{"connection", "b"}, {"connection", list},
                                           {"connection", "c"}, {"a", "1"},
                                           {"b", "2"},          {"c", "3"}};
-    request_expect(request_of(headers, COUNT(headers)), (struct function_header_rules){},
+    request_expect(request_of(headers, countof(headers)), (struct function_header_rules){},
                    GET "a: 1\r\n" OURS "\r\n");
 }
 
@@ -214,7 +214,7 @@ static void a_function_on_a_port_gets_only_its_own_hidden_cookies(void **)
         {"cookie",
          "id.skep-8502-b=1; id.skep-8501-a=2; csrf=3; skep-instance-0=4; id.skep-8501-b=5"},
         {"cookie", "__Host-skep-login=6; skep-release-0=7"}};
-    request_expect(request_of(headers, COUNT(headers)), rules,
+    request_expect(request_of(headers, countof(headers)), rules,
                    GET "cookie: id=2; csrf=3\r\n" OURS "\r\n");
 }
 

@@ -7,6 +7,7 @@
 #include <ctype.h>
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -42,7 +43,7 @@ static void a_target_may_be_absolute_and_percent_encoded(void **)
         {"ftp://h/a", "refused"},
         {"", "refused"},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         char text[64], found[64] = "refused";
         struct http_target t;
         (void)snprintf(text, sizeof text, "%s", rows[i][0]);
@@ -72,11 +73,11 @@ static void a_number_is_whole_by_its_value(void **)
                                          "18446744073709551616",
                                          "1.00000000000000000000001",
                                          "1e99999999999999999999"};
-    for (size_t i = 0; i < sizeof whole / sizeof whole[0]; i++) {
+    for (size_t i = 0; i < countof(whole); i++) {
         assert_int_equal(parse(whole[i].text)->kind, JSON_IN_WHOLE);
         assert_int_equal(parse(whole[i].text)->number, whole[i].value);
     }
-    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
+    for (size_t i = 0; i < countof(others); i++) {
         assert_int_equal(parse(others[i])->kind, JSON_IN_NUMBER);
     }
 }
@@ -86,12 +87,12 @@ static void a_query_reads_numbers_as_json_does(void **)
     static const char *const good[] = {"delay_ms=1500.0", "delay_ms=001500", "delay%5Fms=1.5e3"};
     static const char *const bad[] = {"delay_ms=", "delay_ms=1.5", "delay_ms=1%00", "delay_ms=-0",
                                       "delay_ms%00=1"};
-    for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {
+    for (size_t i = 0; i < countof(good); i++) {
         struct params p = {};
         assert_int_equal(params_read(&p, ~(param_set)0, good[i], &arena, &msg).code, STATUS_OK);
         assert_int_equal(params_number(&p, PARAM_DELAY_MS, 0), 1500);
     }
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         struct params p = {};
         assert_int_equal(params_read(&p, ~(param_set)0, bad[i], &arena, &msg).code, STATUS_INVALID);
     }
@@ -118,12 +119,12 @@ static void base64_has_two_alphabets_and_may_have_lines(void **)
     static const char *const bad[] = {
         "YQ=", "Y", "YR", "YQ==YQ==", "YWJj=", "YQ===", "YW j", "===="};
     struct bytes data;
-    for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {
+    for (size_t i = 0; i < countof(good); i++) {
         const struct json_in v = {.text = text_of(good[i])};
         assert_int_equal(json_in_base64(&v, &arena, &data, &msg).code, STATUS_OK);
         assert_true(bytes_equal(data, text_of("\xFB\xFF\xBF\x61")));
     }
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         const struct json_in v = {.text = text_of(bad[i])};
         assert_int_equal(json_in_base64(&v, &arena, &data, &msg).code, STATUS_INVALID);
     }
@@ -162,7 +163,7 @@ static void a_condition_is_a_list_of_tags(void **)
                 {"\"17\", *", ETAGS_MALFORMED},
                 {",", ETAGS_MALFORMED}};
     char index[ETAG_DIGITS_MAX + 1];
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         assert_int_equal(etags_match(rows[i].header, "17"), rows[i].match);
         assert_false(etags_single(rows[i].header, index));
     }

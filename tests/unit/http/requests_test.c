@@ -8,6 +8,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -47,17 +48,17 @@ static void each_row_has_a_route_or_a_reason(void **state)
                              *const messages[] = {USER_MESSAGES(MESSAGE_NAME)};
     char without[256] = "";
     (void)state;
-    for (size_t i = 0; i < sizeof queries / sizeof queries[0]; i++) {
+    for (size_t i = 0; i < countof(queries); i++) {
         assert_true(is_offered(REQUEST_QUERY, queries[i]));
     }
-    for (size_t i = 0; i < sizeof actions / sizeof actions[0]; i++) {
+    for (size_t i = 0; i < countof(actions); i++) {
         if (!is_offered(REQUEST_ACTION, actions[i])) {
             assert_non_null(strstr(msg.text, "requires a user with a certificate"));
         } else if (request_arguments(actions[i]) == NULL) {
             fail_msg("list the arguments of %s in scheduler/web/api/request_table.c", actions[i]);
         }
     }
-    for (size_t i = 0; i < sizeof messages / sizeof messages[0]; i++) {
+    for (size_t i = 0; i < countof(messages); i++) {
         if (!is_offered(REQUEST_MESSAGE, messages[i])) {
             (void)snprintf(without + strlen(without), sizeof without - strlen(without), "%s ",
                            messages[i]);
@@ -107,7 +108,7 @@ static void a_wrong_field_is_named(void **)
         {"{\"inventory\": \"\", \"inventory_base64\": \"\"}", "once each"},
         {"{\"inventory_base64\": \"*\"}", "inventory_base64: "},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         refused(message_read(MESSAGE_DEPLOY, cases[i][0]), STATUS_INVALID, cases[i][1]);
     }
 }

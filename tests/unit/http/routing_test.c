@@ -6,12 +6,12 @@
 #include <openssl/evp.h>
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
 #include <cmocka.h>
 
-#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 #define KEY "0123456789abcdef0123456789abcdef"
 #define TOKEN "skep_" KEY KEY
 
@@ -40,13 +40,13 @@ static void the_longest_prefix_of_whole_segments_wins(void **)
                                           {"api--shop", "/", ""},
                                           {"b.test", "/", ""}};
     struct route_table t = {.hosts = NULL};
-    for (size_t i = 0; i < COUNT(routes); i++) {
+    for (size_t i = 0; i < countof(routes); i++) {
         struct web_route r = routes[i];
         r.hosts = &host;
         r.hosts_count = 1;
         assert_int_equal(route_table_add(&t, &r).code, STATUS_OK);
     }
-    for (size_t i = 0; i < COUNT(rows); i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         assert_string_equal(found(&t, rows[i][0], rows[i][1]), rows[i][2]);
     }
     assert_string_equal(route_table_find(&t, "a.test", "/")->public_credential, "public:shop");
@@ -62,7 +62,7 @@ static void every_spelling_of_a_parent_segment_is_found(void **)
     static const char *const climbing[] = {"/a/..",      "/a/../b",  "/a/..%2Fb",
                                            "/a/b%2f../", "/a/..\\b", "/a/..;x/b"};
     static const char *const plain[] = {"/", "/a/.", "/a/...", "/a/..b", "/a../b", "/a%2"};
-    for (size_t i = 0; i < COUNT(climbing); i++) {
+    for (size_t i = 0; i < countof(climbing); i++) {
         assert_true(web_path_climbs(climbing[i]));
         assert_false(web_path_climbs(plain[i]));
     }
@@ -82,8 +82,8 @@ static void no_two_functions_share_a_default_host(void **)
         "b/a-",
         "b/xn",
         "namespace-with-a-long-name-here/function-with-a-long-name-there"};
-    char labels[COUNT(names)][WEB_LABEL_BYTES_MAX + 1];
-    for (size_t i = 0; i < COUNT(names); i++) {
+    char labels[countof(names)][WEB_LABEL_BYTES_MAX + 1];
+    for (size_t i = 0; i < countof(names); i++) {
         assert_int_equal(web_label_of(names[i], labels[i]).code, STATUS_OK);
         assert_int_equal(web_base_check(labels[i], NULL).code, STATUS_OK);
         assert_null(strchr(labels[i], '.'));
@@ -137,7 +137,7 @@ static void a_basic_login_is_whole_groups_of_the_standard_alphabet(void **)
                 {"Pz8/", "!!!!", LOGIN_NONE}};
     char digits[256], value[512];
     (void)EVP_EncodeBlock((uint8_t *)digits, (const uint8_t *)":" TOKEN, (int)strlen(":" TOKEN));
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         (void)snprintf(value, sizeof value, "Basic %s%s%s", rows[i].before, digits, rows[i].after);
         assert_int_equal(way_of("authorization", value), rows[i].way);
     }
@@ -170,7 +170,7 @@ static void another_origin_may_only_link(void **)
                 {"GET", {{"upgrade", "websocket"}, {"origin", "https://f.test:8"}}, false},
                 {"GET", {{"upgrade", "websocket"}, {"origin", "https://g.test:8"}}, true},
                 {"GET", {{"upgrade", "websocket"}, {"origin", "null"}}, true}};
-    for (size_t i = 0; i < COUNT(rows); i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         const struct http_request r = {.method = rows[i].method,
                                        .host = "f.test:8",
                                        .headers = rows[i].headers,

@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -37,7 +38,7 @@ static void each_form_of_user_is_resolved(void **)
         {"big", "", 65534, 65535, 0},
         {"65536:4294967296", "", 65534, 65534, 0},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         struct account a;
         assert_true(
             status_is_ok(accounts_resolve(cases[i].user, text(passwd), text(group), &a, NULL)));

@@ -1,6 +1,7 @@
 /* How an image is divided into chunks, and how its lists are read. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -81,7 +82,7 @@ static void both_forms_cover_the_file_and_survive_their_lists(void **)
 {
     uint8_t *data = noise();
     const size_t sizes[] = {1, MIN, MAX, MAX + 1, 16 * MAX, NOISE_BYTES};
-    for (size_t k = 0; k < sizeof sizes / sizeof sizes[0]; k++) {
+    for (size_t k = 0; k < countof(sizes); k++) {
         struct image_built b = cut(data, sizes[k]);
         digest_expect(data, sizes[k], &b.digest);
         struct image_map fixed = fixed_cut(data, sizes[k]);
@@ -133,7 +134,7 @@ static void sizes_in_a_list_must_be_in_range_and_add_up(void **)
                 {MAX + 1, 0, STATUS_CORRUPT},
                 {MAX, 2, STATUS_CORRUPT},
                 {UINT32_MAX, MAX + 2, STATUS_CORRUPT}};
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         struct image_chunk chunks[] = {{.size = rows[i].first}, {.size = rows[i].second}};
         struct image_map again;
         assert_int_equal(read_again(&(struct image_map){MAX + 1, true, chunks, 2}, &again),

@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -135,7 +136,7 @@ static void what_is_malformed_is_named(void **)
         "{\"manifests\": [{\"digest\": \"sha256:../../../../../../etc/passwd\", \"size\": 1}]}",
         "{\"manifests\": [], \"manifests\": []}",
     };
-    for (size_t i = 0; i < sizeof indexes / sizeof indexes[0]; i++) {
+    for (size_t i = 0; i < countof(indexes); i++) {
         assert_int_not_equal(
             oci_index_decode(text(indexes[i]), &ARCHITECTURE_X86_64, &a, &t, &msg).code, STATUS_OK);
         says(&msg, "index");
@@ -226,7 +227,7 @@ static void a_docker_manifest_names_one_image(void **)
     assert_string_equal(m.layers[1], "b");
     static const char *const wrong[] = {
         "[]", "{}", "[1]", "[{}]", "[{},{}]", "[{\"Config\": \"c\", \"Layers\": [1]}]"};
-    for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
+    for (size_t i = 0; i < countof(wrong); i++) {
         assert_int_equal(docker_manifest_decode(text(wrong[i]), &a, &m, &msg).code, STATUS_INVALID);
         says(&msg, "manifest.json");
     }
@@ -273,7 +274,7 @@ static void ports_and_signals_are_read(void **)
         {"StopSignal", "\"65\"", "STOPSIGNAL", 0, 0},
         {"StopSignal", "\"SIGNONE\"", "STOPSIGNAL", 0, 0},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         char json[256];
         struct arena a = {};
         struct oci_config c;

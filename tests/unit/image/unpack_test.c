@@ -1,6 +1,7 @@
 /* Layers that try to get out, to get at others, or to be too much. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -168,7 +169,7 @@ static void paths_that_climb_are_refused(void **state)
     struct fixture *f = *state;
     static const char *const paths[] = {"../outside/new", "a/../../outside/new", "..",
                                         "a/..",           "/../outside/new",     "./../x"};
-    for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
+    for (size_t i = 0; i < countof(paths); i++) {
         layer(f);
         file(f, paths[i], "x");
         refused(f, STATUS_INVALID, "is not a path inside the image");
@@ -271,7 +272,7 @@ static void hard_links_stay_inside(void **state)
 {
     struct fixture *f = *state;
     static const char *const targets[] = {"../outside/secret", "missing", "l/secret", "."};
-    for (size_t i = 0; i < sizeof targets / sizeof targets[0]; i++) {
+    for (size_t i = 0; i < countof(targets); i++) {
         layer(f);
         entry(f, AE_IFLNK, 0777, "l", "../outside", NULL);
         entry(f, AE_IFREG, 0644, "h", targets[i], NULL);
@@ -449,7 +450,7 @@ static void whiteouts_do_not_reach_out(void **state)
 {
     struct fixture *f = *state;
     static const char *const paths[] = {".wh...", ".wh.", ".wh..", "d/.wh..."};
-    for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
+    for (size_t i = 0; i < countof(paths); i++) {
         layer(f);
         file(f, paths[i], "");
         refused(f, STATUS_INVALID, "is a whiteout without a name");

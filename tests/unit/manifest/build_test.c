@@ -1,6 +1,7 @@
 /* The keys below `build`. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -39,7 +40,7 @@ static void a_build_starts_from_the_image_or_the_default_base(void **)
         {"image: docker://i\nbuild: {steps: [make]}", "docker://i"},
         {"build: {steps: [make]}", "skep:debian"},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         assert_true(loads(rows[i][0]));
         assert_string_equal(loaded.specs->build_from, rows[i][1]);
         assert_int_equal(status_is_ok(packages_built_check(loaded.specs, NULL)), i == 0);
@@ -107,7 +108,7 @@ static void an_error_names_its_line_and_key(void **)
         {STEPS "  - env: {A: \"b\\nRUN c\"}", "f:5: build.steps[0].env.A: must be one line"},
         {STEPS "  - a\n  - {run: b, before_packages: yes}", "f:6: build.steps[1]: has before_"},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         if (loads(rows[i][0]) || strstr(msg.text, rows[i][1]) == NULL) {
             fail_msg("%s gives: %s", rows[i][0], msg.text);
         }

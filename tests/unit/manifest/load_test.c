@@ -11,6 +11,8 @@
 #include "proto/codec.h"
 #include "tests/unit/config/folder.h"
 
+#include <stdcountof.h>
+
 static const char whole[] =
     "name: thumbnail\n"
     "runtime: python\n"
@@ -156,7 +158,7 @@ static void what_generators_write_is_read(void **)
     assert_string_equal(m.snapshot, "");
     arena_close(&arena);
     static const char *const none[] = {"none", "No", "false", "OFF", "[]", "null"};
-    for (size_t i = 0; i < sizeof none / sizeof none[0]; i++) {
+    for (size_t i = 0; i < countof(none); i++) {
         char text[128];
         (void)snprintf(text, sizeof text, SMALL "network: {egress: %s}\n", none[i]);
         m = parsed(text);
@@ -190,7 +192,7 @@ static void slow_rates_are_kept_exactly(void **)
         const char *text;
         uint64_t nano;
     } rates[] = {{"7/h", 1944444}, {"5/h", 1388889}, {"1/d", 11574}, {"100/m", 1666000000}};
-    for (size_t i = 0; i < sizeof rates / sizeof rates[0]; i++) {
+    for (size_t i = 0; i < countof(rates); i++) {
         char text[128];
         (void)snprintf(text, sizeof text, "name: f\nruntime: c\nhandler: f\nlimits: {rate: %s}\n",
                        rates[i].text);
@@ -305,7 +307,7 @@ static void a_spec_without_a_runtime_runs_no_entry_point(void **)
 {
     const struct function_spec specs[] = {
         {.isolation = "gvisor"}, {.web = true}, {.image = "report", .sizes_omitted = SIZE_ROOT}};
-    for (size_t i = 0; i < sizeof specs / sizeof specs[0]; i++) {
+    for (size_t i = 0; i < countof(specs); i++) {
         assert_false(spec_runs_entrypoint(&specs[i]));
         assert_false(spec_runs_image_as_built(&specs[i]));
         assert_false(spec_root_wants_writable(&specs[i]));
@@ -315,7 +317,7 @@ static void a_spec_without_a_runtime_runs_no_entry_point(void **)
 static void a_context_has_one_spelling(void **)
 {
     const char *const rows[][2] = {{"./api/", "api"}, {"a//./b/.", "a/b"}, {"./", "."}};
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         char text[128];
         (void)snprintf(text, sizeof text, "name: f\nimage: ./Dockerfile\nbuild: {context: %s}\n",
                        rows[i][0]);
@@ -395,7 +397,7 @@ static void a_memory_snapshot_goes_with_neither_phi_nor_command(void **)
         {"name: f\nruntime: c\nhandler: f\nsnapshot: memory\ndata_class: phi\n", "data_class phi"},
         {"name: f\ncommand: [./f]\nsnapshot: memory\n", "memory cannot be combined with command"},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         struct function_spec m;
         struct errmsg msg = {""};
         assert_int_equal(parse(cases[i].text, &m, &msg).code, STATUS_INVALID);
@@ -447,7 +449,7 @@ static void wrong_secrets_are_named(void **)
          "secrets[1]: an earlier entry is the file"},
         {SECRETS_MANIFEST("[a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q]"), "has 17 entries"},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         struct function_spec m;
         struct errmsg msg = {""};
         if (status_is_ok(parse(rows[i][0], &m, &msg)) || strstr(msg.text, rows[i][1]) == NULL) {
@@ -489,7 +491,7 @@ static void a_gpu_changes_the_defaults_but_no_explicit_value(void **)
     struct manifest_functions m;
     assert_int_equal(manifest_parse_all("f", bytes_of(text, strlen(text)), &arena, &m, NULL).code,
                      STATUS_OK);
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         assert_int_equal(m.specs[i].memory_bytes, rows[i].memory_mib << 20);
         assert_int_equal(m.specs[i].tmp_bytes, rows[i].tmp_mib << 20);
         assert_int_equal(m.specs[i].processes_max, rows[i].processes);
@@ -563,7 +565,7 @@ static void a_share_is_written_like_a_cpu_share(void **)
                 {GPU_MANIFEST("{share: 0.25, model: T4, memory: 10Gi, count: 1}"), 250},
                 {GPU_MANIFEST("{share: 1m}"), 1},
                 {GPU_MANIFEST("{share: 999m}"), 999}};
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         struct function_spec m = parsed(rows[i].text);
         assert_int_equal(m.gpu_share_millis, rows[i].millis);
         assert_int_equal(m.gpu_count, 1);
@@ -585,7 +587,7 @@ static void wrong_gpus_are_refused_by_their_key(void **)
         {GPU_MANIFEST("{model: \"caf\u00e9\"}"), "resources.gpu.model"},
         {GPU_MANIFEST("\"H100\""), "resources.gpu"},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         struct function_spec m;
         struct errmsg msg = {""};
         assert_false(status_is_ok(parse(rows[i][0], &m, &msg)));
@@ -688,7 +690,7 @@ static void gpus_change_the_encoding(void **)
     static const char *const rows[] = {
         "name: f\nruntime: c\nhandler: f\n", GPU_MANIFEST("{count: 1}"), GPU_MANIFEST("{count: 2}"),
         GPU_MANIFEST("{model: H100}"), GPU_MANIFEST("{memory: 1Gi}")};
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         for (size_t k = 0; k < i; k++) {
             assert_false(encodings_equal(rows[i], rows[k]));
         }
@@ -707,7 +709,7 @@ static void placement_shows_in_the_encoding_where_it_asks_for_something(void **)
         GPU_MANIFEST("{count: 1}"),
         GPU_MANIFEST("{share: 250m}"),
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         for (size_t k = 0; k < i; k++) {
             assert_false(encodings_equal(rows[i], rows[k]));
         }
@@ -751,7 +753,7 @@ static void different_manifests_have_different_encodings(void **)
         "name: f\nruntime: c\nhandler: f\nschedules: [{name: a, cron: '@daily'}]\n",
         "name: f\nruntime: c\nhandler: f\nschedules: [{name: a, cron: '@daily', payload: x}]\n",
     };
-    enum { COUNT = sizeof texts / sizeof texts[0] };
+    enum { COUNT = countof(texts) };
     struct buffer out[COUNT] = {};
     for (size_t i = 0; i < COUNT; i++) {
         encoding_of(texts[i], &out[i]);

@@ -3,6 +3,8 @@
 #include "common/manifest/release.h"
 #include "tests/unit/config/folder.h"
 
+#include <stdcountof.h>
+
 #define HEAD "name: f\ncommand: [cat]\n"
 
 static void steps_are(const char *manifest, const char *expected, bool hold)
@@ -34,7 +36,7 @@ static void the_section_asks_for_a_release_even_without_keys(void **)
 static void a_step_is_a_percentage(void **)
 {
     static const char *const wrong[] = {"", "%", "10", "0.1", "-1%", "0.05%", "101%", "10%%", "x%"};
-    for (size_t k = 0; k < sizeof wrong / sizeof wrong[0]; k++) {
+    for (size_t k = 0; k < countof(wrong); k++) {
         uint32_t weight;
         assert_int_equal(release_weight_parse(wrong[k], &weight, NULL).code, STATUS_INVALID);
     }
@@ -52,7 +54,7 @@ static void the_section_is_cut_from_the_text(void **)
         {"release:\r  hold: yes\rname: f\r", "name: f\r"},
         {HEAD "placement:\n  release: 1\n", HEAD "placement:\n  release: 1\n"},
     };
-    for (size_t k = 0; k < sizeof cases / sizeof cases[0]; k++) {
+    for (size_t k = 0; k < countof(cases); k++) {
         char text[128];
         const size_t size = strlen(cases[k][0]);
         memcpy(text, cases[k][0], size);

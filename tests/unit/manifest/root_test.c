@@ -1,6 +1,7 @@
 /* Which functions get a writable root. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -41,7 +42,7 @@ static void defaults_apply_only_to_new_revisions(void **)
         {"command: [cat], packages: {debian: [jq]}", false, false, false},
         {SANDBOX, false, false, false},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         struct arena a = {};
         struct manifest_functions m;
         assert_true(status_is_ok(parse(rows[i].keys, &a, &m, NULL)));

@@ -1,6 +1,7 @@
 /* What `skep deploy --plan` lists, and that the table of keys leaves no field of a spec out. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -74,7 +75,7 @@ static void each_changed_key_has_its_old_and_new_value(void **)
          "schedules: [{name: a, cron: '@hourly', payload: y}]",
          "schedules[0].cron: @daily -> @hourly;schedules[0].payload: ? -> ?;"},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         expect_changes(spec_of(rows[i][0]), spec_of(rows[i][1]), rows[i][2]);
     }
 }

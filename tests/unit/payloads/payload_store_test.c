@@ -4,6 +4,7 @@
 #include "tests/unit/config/folder.h"
 
 #include <errno.h>
+#include <stdcountof.h>
 
 enum { STORE_BYTES = 64 << 10 };
 
@@ -354,7 +355,7 @@ static void a_full_disk_leaves_nothing_behind(void **state)
     static const enum payload_step steps[] = {PAYLOAD_STEP_WRITE, PAYLOAD_STEP_SYNC,
                                               PAYLOAD_STEP_NAME, PAYLOAD_STEP_FOLDER};
     seal_on(f);
-    for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
+    for (size_t i = 0; i < countof(steps); i++) {
         for (int nth = 1; nth <= (steps[i] == PAYLOAD_STEP_FOLDER ? 1 : 2); nth++) {
             fault_set(f, steps[i], nth, ENOSPC);
             assert_int_equal(put(f, "hello"), STATUS_LIMIT);
@@ -375,7 +376,7 @@ static void a_crash_at_any_step_leaves_all_or_nothing(void **state)
     static const enum payload_step steps[] = {PAYLOAD_STEP_WRITE, PAYLOAD_STEP_SYNC,
                                               PAYLOAD_STEP_NAME, PAYLOAD_STEP_FOLDER};
     seal_on(f);
-    for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
+    for (size_t i = 0; i < countof(steps); i++) {
         bool last = steps[i] == PAYLOAD_STEP_FOLDER;
         for (int nth = 1; nth <= (last ? 1 : 2); nth++) {
             fault_set(f, steps[i], nth, PAYLOAD_FAULT_CRASH);
@@ -552,7 +553,7 @@ static void a_crash_while_renaming_loses_nothing(void **state)
 {
     struct fixture *f = fixture_of(state);
     static const enum payload_step steps[] = {PAYLOAD_STEP_NAME, PAYLOAD_STEP_UNLINK};
-    for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
+    for (size_t i = 0; i < countof(steps); i++) {
         f->config.sealing = (struct payload_sealing){.data = NULL};
         seal_on(f);
         assert_int_equal(put(f, "hello"), STATUS_OK);

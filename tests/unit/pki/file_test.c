@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -84,7 +85,7 @@ static void modes_are_0600_for_secrets_and_0644_otherwise(void **)
 static void secret_open_to_others_is_refused(void **)
 {
     static const mode_t modes[] = {0640, 0604, 0620, 0601, 0644};
-    for (size_t i = 0; i < sizeof modes / sizeof modes[0]; i++) {
+    for (size_t i = 0; i < countof(modes); i++) {
         put_file("key", 3, modes[i]);
         struct errmsg msg = {""};
         char *text = NULL;

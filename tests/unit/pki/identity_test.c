@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -75,7 +76,7 @@ static void anything_else_is_refused_and_out_is_untouched(void **)
         " skep://c/agent/n",
         "skep://c/agent/../scheduler/s",
     };
-    for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
+    for (size_t i = 0; i < countof(wrong); i++) {
         struct identity id = {.role = ROLE_USER, .name = {"before"}};
         struct errmsg msg = {""};
         assert_int_equal(parse(wrong[i], &id, &msg).code, STATUS_INVALID);

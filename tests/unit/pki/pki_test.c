@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -239,7 +240,7 @@ static void garbage_is_no_request(void **)
         ("-----BEGIN CERTIFICATE REQUEST-----\nAAAA\n-----END CERTIFICATE REQUEST-----\n"),
     };
     const struct identity id = identity_of(ROLE_USER, "ann");
-    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+    for (size_t i = 0; i < countof(texts); i++) {
         struct errmsg msg = {""};
         char *cert = NULL;
         assert_fails(pki_sign(ca.cert, ca.key, texts[i], &id, NOW_S, DAY_S, &cert, &msg),
@@ -285,7 +286,7 @@ static void times_out_of_range_are_refused(void **)
         {-1, DAY_S}, {0, DAY_S},  {INT64_MAX, DAY_S},           {INT64_C(253402300799), 1},
     };
     const struct name cluster = {"hive"};
-    for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
+    for (size_t i = 0; i < countof(wrong); i++) {
         struct pair p = {};
         struct errmsg msg = {""};
         assert_fails(pki_ca_create(&cluster, wrong[i][0], wrong[i][1], &p.cert, &p.key, &msg),

@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -110,7 +111,7 @@ static void a_byte_order_mark_is_skipped(void **)
         const char *mark;
         size_t width, at; /* of a character, and of its ASCII byte in it */
     } forms[] = {{"\xef\xbb\xbf", 1, 0}, {"\xff\xfe", 2, 0}, {"\xfe\xff", 2, 1}};
-    for (size_t f = 0; f < sizeof forms / sizeof forms[0]; f++) {
+    for (size_t f = 0; f < countof(forms); f++) {
         size_t size = strlen(forms[f].mark);
         char *text = calloc(2, strlen(token) + size);
         assert_non_null(text);
@@ -248,7 +249,7 @@ static void addresses_at_their_limits(void **)
 static void wrong_addresses_are_refused(void **)
 {
     static const char *const wrong[] = {"", "host", "a b:1", "a:1\n", "\x80:1"};
-    for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
+    for (size_t i = 0; i < countof(wrong); i++) {
         struct errmsg msg = {""};
         assert_fails(create(&wrong[i], 1, &msg), STATUS_INVALID, &msg, "HOST:PORT");
     }

@@ -1,6 +1,7 @@
 /* Which logs may meet, and the stored form of an ID. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -30,7 +31,7 @@ static void only_logs_of_other_histories_conflict(void **)
         {ID(1, UPGRADING, 0), ID(2, UPGRADING, 0), false},
         {ID(1, UPGRADING, 0), ID(0, NONE, 0), false},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         assert_int_equal(cluster_id_conflicts(&rows[i].a, &rows[i].b), rows[i].conflict);
         assert_int_equal(cluster_id_conflicts(&rows[i].b, &rows[i].a), rows[i].conflict);
     }

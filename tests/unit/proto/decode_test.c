@@ -2,6 +2,7 @@
  * written. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -97,7 +98,7 @@ static void an_id_of_a_wrong_length_is_named(void **)
 {
     uint8_t id[17] = {1};
     const size_t sizes[] = {1, 15, 17};
-    for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
+    for (size_t i = 0; i < countof(sizes); i++) {
         struct buffer invoke = {};
         wire_bytes(&invoke, 1, id, sizes[i]);
         expect_body(BODY_INVOKE, &invoke, STATUS_INVALID, "invoke.invocation: ");
@@ -111,7 +112,7 @@ static void a_digest_of_a_wrong_length_is_named(void **)
 {
     uint8_t digest[33] = {1};
     const size_t sizes[] = {1, 31, 33};
-    for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
+    for (size_t i = 0; i < countof(sizes); i++) {
         struct buffer put = {};
         wire_bytes(&put, 1, digest, sizes[i]);
         expect_body(BODY_CHUNK_PUT, &put, STATUS_INVALID, "chunk_put.digest: ");
@@ -143,7 +144,7 @@ static void a_missing_nested_part_is_named(void **)
 static void other_forms_of_the_envelope_are_unsupported_and_named(void **)
 {
     const uint64_t versions[] = {0, ENVELOPE_FORM + 1, UINT32_MAX};
-    for (size_t i = 0; i < sizeof versions / sizeof versions[0]; i++) {
+    for (size_t i = 0; i < countof(versions); i++) {
         struct buffer in = {}, empty = {};
         wire_envelope(&in, versions[i], BODY_HELLO, &empty);
         expect_message(whole(&in), STATUS_UNSUPPORTED, "envelope form");

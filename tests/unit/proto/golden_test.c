@@ -3,6 +3,7 @@
  * read. Never change a row to make a test pass. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -352,7 +353,7 @@ static void commands_of_version_6_keep_their_bytes(void **)
         {COMMAND_API_TOKEN_END, golden_command_api_token_end},
         {COMMAND_IMAGE_GC, golden_command_image_gc},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         struct arena a = {};
         struct command c = value_command(&a, rows[i].type);
         if (c.type == COMMAND_RELEASE) { /* Version 21 added it. */

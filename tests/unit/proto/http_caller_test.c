@@ -1,6 +1,7 @@
 /* The header that names a request's sender, and requests that try to bring their own. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -63,7 +64,7 @@ static void a_payload_that_servers_read_differently_is_refused(void **)
         "CONNECT a:1 HTTP/1.1\r\n\r\n",
         "PRI * HTTP/2.0\r\n\r\n",
     };
-    for (size_t k = 0; k < sizeof requests / sizeof requests[0]; k++) {
+    for (size_t k = 0; k < countof(requests); k++) {
         expect(invoke_of("user/ada", requests[k], false), NULL);
     }
     expect(invoke_of("user/a\r\nb: c", GET "\r\n", false), NULL);

@@ -1,6 +1,7 @@
 /* What is encoded comes back whole, and out of memory is told and leaves things as they were. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -160,8 +161,8 @@ static void an_envelope_has_the_shortest_bytes_for_numbers_of_each_length(void *
     static const uint64_t numbers[] = {0, 1, 127, 128, 16383, 16384, UINT32_MAX, UINT64_MAX};
     static const size_t sizes[] = {0, 125, 126, 16380, 16381};
     static const uint8_t payload[16381];
-    const size_t count = sizeof numbers / sizeof numbers[0];
-    for (size_t i = 0; i < count * (sizeof sizes / sizeof sizes[0]); i++) {
+    const size_t count = countof(numbers);
+    for (size_t i = 0; i < count * countof(sizes); i++) {
         const struct message m = {.type = MESSAGE_CALL,
                                   .request = numbers[i % count],
                                   .term = numbers[(i + i / count) % count],
@@ -171,7 +172,7 @@ static void an_envelope_has_the_shortest_bytes_for_numbers_of_each_length(void *
             wire_bytes(&body, CALL_PAYLOAD, payload, m.call.payload.size);
         }
         const uint64_t head[] = {ENVELOPE_FORM, m.request, m.term};
-        for (unsigned k = 0; k < sizeof head / sizeof head[0]; k++) {
+        for (unsigned k = 0; k < countof(head); k++) {
             if (head[k] != 0) {
                 wire_number(&expected, k + 1, head[k]);
             }

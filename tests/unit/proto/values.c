@@ -4,6 +4,7 @@
 #include "proto/version.h"
 
 #include <limits.h>
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -93,7 +94,7 @@ static unsigned first_count(const char *type)
                 {"state", 15},         {"state_function", 4}, {"state_revision", 4},
                 {"state_node", 4},     {"state_token", 5},    {"state_image", 3},
                 {"image_spec", 7},     {"state_key", 5}};
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         if (strcmp(rows[i].type, type) == 0) {
             return rows[i].count;
         }

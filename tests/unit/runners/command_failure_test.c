@@ -6,6 +6,7 @@
 #include <elf.h>
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -49,7 +50,7 @@ static void many_lines_keep_their_ends(void **)
         size += (size_t)snprintf(text + size, sizeof text - size, "line %d\n", i);
     }
     size += (size_t)snprintf(text + size, sizeof text - size, "x\ny\nz\n");
-    for (size_t k = 0; k < sizeof steps / sizeof steps[0]; k++) {
+    for (size_t k = 0; k < countof(steps); k++) {
         struct ends e = {.size = 0};
         for (size_t at = 0; at < size; at += steps[k]) {
             ends_add(&e, bytes_of(text + at, size - at < steps[k] ? size - at : steps[k]));

@@ -2,6 +2,7 @@
  * test's own user, and the checks of owners are left out. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -102,11 +103,11 @@ static void a_tree_keeps_its_attributes_and_the_links_of_the_destination(void **
 static void one_file_is_renamed_unless_the_destination_is_a_directory(void **)
 {
     static const char *const paths[] = {"/bin", "/new/", "/other/name", "/etc/passwd"};
-    for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
+    for (size_t i = 0; i < countof(paths); i++) {
         assert_string_equal(COPY(.arg = WORDS("app/link"), .path = paths[i]), "");
     }
     expect("cat usr/bin/link new/link other/name etc/passwd", "one one one one");
-    for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
+    for (size_t i = 0; i < countof(paths); i++) {
         entry_add("link", S_IFREG | 0644, "two\n", NULL);
         assert_string_equal(COPY(.single = 1, .path = paths[i]), "");
     }
@@ -214,7 +215,7 @@ static void a_digest_changes_with_each_selected_file(void **)
         "mkdir app/empty",  "mv app/sub/d app/sub/e", "mv app/sub/e app/e",    "chmod 750 app/sub",
         "chmod 700 app",    "ln -f app/e app/.b.md",  "rm app/e; mkdir app/e", "rm app/a.md"};
     struct sources_digest last = digest_after("true");
-    for (size_t i = 0; i < sizeof changes / sizeof changes[0]; i++) {
+    for (size_t i = 0; i < countof(changes); i++) {
         const struct sources_digest next = digest_after(changes[i]);
         assert_string_not_equal(next.text, last.text);
         last = next;

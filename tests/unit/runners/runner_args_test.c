@@ -5,6 +5,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -78,7 +79,7 @@ static void refuses_python_handlers_of_another_form(void **)
 {
     static const char *const wrong[] = {"thumb.py",  ":f",         ".py:f",   "thumb:f",
                                         "thumb.py:", "thumb.py:2", "x.py:a.", "thumb.py:f()"};
-    for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
+    for (size_t i = 0; i < countof(wrong); i++) {
         expect_refused(&(struct runner_recipe){.runtime = "python", .handler = wrong[i]},
                        STATUS_INVALID, "handler: not FILE.py:FUNCTION");
     }
@@ -87,12 +88,12 @@ static void refuses_python_handlers_of_another_form(void **)
 static void refuses_paths_outside_the_code(void **)
 {
     static const char *const c[] = {"/bin/sh", "../x", "a/../../x", "a/..", "a/"};
-    for (size_t i = 0; i < sizeof c / sizeof c[0]; i++) {
+    for (size_t i = 0; i < countof(c); i++) {
         expect_refused(&(struct runner_recipe){.runtime = "c", .handler = c[i]}, STATUS_INVALID,
                        "handler: the program is not inside the function's directory");
     }
     static const char *const python[] = {"/thumb.py:f", "../thumb.py:f"};
-    for (size_t i = 0; i < sizeof python / sizeof python[0]; i++) {
+    for (size_t i = 0; i < countof(python); i++) {
         expect_refused(&(struct runner_recipe){.runtime = "python", .handler = python[i]},
                        STATUS_INVALID, "handler: the file is not inside the function's directory");
     }

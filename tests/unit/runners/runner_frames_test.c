@@ -5,6 +5,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -168,7 +169,7 @@ static void a_trace_survives_with_data_of_all_sizes(void **)
     memset(trace, 'v', sizeof trace); /* As flags, it announces a scheduled time. */
     const size_t fits = RUNNER_PACKET_BYTES_MAX - RUNNER_HEADER_BYTES_MAX;
     const size_t sizes[] = {0, fits, fits + 1, RUNNER_FRAME_BYTES_MAX};
-    for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
+    for (size_t i = 0; i < countof(sizes); i++) {
         round_trip_with(sizes[i], (struct id128){1, 2}, bytes_of(trace, sizeof trace));
     }
 }
@@ -222,7 +223,7 @@ static void frames_of_all_sizes_survive(void **)
                                    2 * RUNNER_PACKET_DATA_MAX,
                                    RUNNER_FRAME_BYTES_MAX - 1,
                                    RUNNER_FRAME_BYTES_MAX};
-    for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
+    for (size_t i = 0; i < countof(sizes); i++) {
         round_trip(sizes[i], (struct id128){});
         round_trip(sizes[i], (struct id128){1, 2});
     }

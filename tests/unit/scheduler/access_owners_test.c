@@ -8,6 +8,8 @@
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/access_reviews.h"
 
+#include <stdcountof.h>
+
 #define DAY_MS (UINT64_C(24) * HOUR_MS)
 
 static const struct access_scope space = {.text = "a"}, function = {.text = "a/f"};
@@ -220,7 +222,7 @@ static void a_record_belongs_to_the_namespace_that_it_is_about(void **)
         {"domain.add", "a.test", "namespace=shop expires_ms=5", "shop"},
         {"ca.revoke", "user/bob", "", ""},
         {"node.cordon", "shop", "", ""}};
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         const struct audit_line line = {
             .action = rows[i][0], .object = rows[i][1], .detail = rows[i][2]};
         assert_string_equal(audit_filter_namespace(&line).text, rows[i][3]);

@@ -7,6 +7,7 @@
  * The environment variable SKEP_NEW_SEED selects the sequences. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -20,7 +21,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define COUNT(all) (sizeof(all) / sizeof(all)[0])
 #define FOREVER UINT64_MAX
 
 enum { SEQUENCES = 40, STEPS = 500, ITEMS_MAX = 4 * STEPS, MINUTE_MS = 60 * 1000, TEXT_BYTES = 96 };
@@ -319,10 +319,10 @@ static bool step_put_role(void)
 {
     static const enum permission some[] = {PERMISSION_FUNCTION_CALL, PERMISSION_LOG_READ,
                                            PERMISSION_ACCESS_GRANT, PERMISSION_ACCESS_CHANGE};
-    struct text names[COUNT(some) + 1] = {{permission_name(PERMISSION_FUNCTION_READ)}};
+    struct text names[countof(some) + 1] = {{permission_name(PERMISSION_FUNCTION_READ)}};
     uint32_t rights = MAY(FUNCTION_READ);
     size_t count = 1;
-    for (size_t i = 0; i < COUNT(some); i++) {
+    for (size_t i = 0; i < countof(some); i++) {
         if (draw(2) == 0) {
             names[count++].text = permission_name(some[i]);
             rights |= UINT32_C(1) << some[i];
@@ -828,7 +828,7 @@ static void sequence_begin(void)
     bind(ADMIN, ROOT, CLUSTER, FOREVER);
     /* Mode enforce needs two break-glass users who have been seen. */
     const char *const keepers[] = {users[ADMIN], "safe"};
-    for (size_t i = 0; i < COUNT(keepers); i++) {
+    for (size_t i = 0; i < countof(keepers); i++) {
         struct state_use seen = {
             .user = keepers[i], .scope = "cluster", .permission = "", .time_ms = m.now_ms};
         HOLDS(AS(ADMIN, USER_PUT, user_put, .name = keepers[i], .change = USER_EMERGENCY));
@@ -867,8 +867,8 @@ static void rights_and_contents_follow_the_model(void **)
         {step_wait, 3},
         {step_restore_snapshot, 2},
     };
-    unsigned weights = 0, taken[COUNT(steps)] = {};
-    for (size_t i = 0; i < COUNT(steps); i++) {
+    unsigned weights = 0, taken[countof(steps)] = {};
+    for (size_t i = 0; i < countof(steps); i++) {
         weights += steps[i].weight;
     }
     for (sequence = 0; sequence < SEQUENCES; sequence++) {
@@ -885,7 +885,7 @@ static void rights_and_contents_follow_the_model(void **)
         (void)world_teardown((void **)&follower);
     }
     /* A cluster that refuses everything would pass all other checks. */
-    for (size_t i = 0; i < COUNT(steps); i++) {
+    for (size_t i = 0; i < countof(steps); i++) {
         HOLDS(taken[i] > 0);
     }
 }

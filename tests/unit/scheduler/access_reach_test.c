@@ -8,6 +8,7 @@
 #include "tests/unit/scheduler/rights_kit.h"
 
 #include <inttypes.h>
+#include <stdcountof.h>
 #include <stdlib.h>
 
 #define FOREVER UINT64_MAX
@@ -184,7 +185,7 @@ static void whoever_reaches_a_namespace_is_listed(void **state)
     static bool (*const steps[])(void) = {
         step_grant,  step_grant,  step_revoke, step_deploy,    step_create_token, step_login,
         step_stream, step_stream, step_domain, step_directory, step_wait};
-    unsigned taken[COUNT(steps)] = {};
+    unsigned taken[countof(steps)] = {};
     for (sequence = 0; sequence < SEQUENCES; sequence++) {
         (void)setup_rights(state);
         w = *state;
@@ -195,13 +196,13 @@ static void whoever_reaches_a_namespace_is_listed(void **state)
         OK(login(w, "sue", "", "vault-team", (struct digest){{2}}));
         token_open(w, FIRST_PEER + BY_SUE, names[BY_SUE], (struct digest){{2}});
         for (step = 0; step < STEPS; step++) {
-            const size_t i = draw(COUNT(steps));
+            const size_t i = draw(countof(steps));
             taken[i] += steps[i]();
             check();
         }
         (void)world_teardown(state);
     }
-    for (size_t i = 0; i < COUNT(steps); i++) {
+    for (size_t i = 0; i < countof(steps); i++) {
         HOLDS(taken[i] > 0);
     }
 }

@@ -6,6 +6,8 @@
 #include "scheduler/core/stats/activity.h"
 #include "scheduler/core/stats/activity_copies.h"
 
+#include <stdcountof.h>
+
 enum { STEP_MS = SERIES_STEP_MS, MINUTE_MS = 60000, AGENT = 101, FOLLOWER = 200, MIB = 1 << 20 };
 
 #define RECENT(w, ...) ASK(w, "recent", .range_ms = MINUTE_MS, __VA_ARGS__)
@@ -46,7 +48,7 @@ static void use_and_reservations_are_means_for_each_subject(void **state)
         "instances=1 cold_starts=0 p50_us=0 p99_us=0 cpu_used_millis=250 "
         "cpu_reserved_millis=100 memory_used_bytes=3145728 memory_reserved_bytes=65536";
     const struct query subjects[] = {{.name = "f"}, {.space = "default"}, {.name = ""}};
-    for (size_t k = 0; k < COUNT(subjects); k++) {
+    for (size_t k = 0; k < countof(subjects); k++) {
         assert_int_equal(RECENT(w, .name = subjects[k].name, .space = subjects[k].space), 6);
         expect_row(w, 2, "seen_ms=10000 calls=1 failures=0");
         expect_row(w, 1, own);
@@ -143,7 +145,7 @@ static void the_range_chooses_the_step(void **state)
     } ranges[] = {{15, 90}, {16, 16}, {60, 60}, {360, 72}, {1440, 72}, {10080, 84}};
     world_tick(w, 1);
     end_call(w, "f", STATUS_OK, "");
-    for (size_t k = 0; k < COUNT(ranges); k++) {
+    for (size_t k = 0; k < countof(ranges); k++) {
         assert_int_equal(ASK(w, "recent", .range_ms = ranges[k].minutes * MINUTE_MS),
                          ranges[k].rows);
         expect_row(w, 0, "calls=1 ");
@@ -174,7 +176,7 @@ static void one_slow_call_is_not_the_p99_of_a_range_or_of_a_sum(void **state)
     ASK(w, "recent_functions", .name = "f");
     expect_row(w, 0, "p50_us=1088 p99_us=1088 ");
     static const uint64_t ranges_minutes[] = {15, 60, 360, 1440, 10080};
-    for (size_t k = 0; k < COUNT(ranges_minutes); k++) {
+    for (size_t k = 0; k < countof(ranges_minutes); k++) {
         ASK(w, "recent", .space = "default", .range_ms = ranges_minutes[k] * MINUTE_MS);
         expect_row(w, 0, "range_p50_us=2176 range_p99_us=2176");
     }
@@ -333,7 +335,7 @@ static void the_next_leader_has_what_happened_before_and_after_it_connected(void
                                 {.what = "recent"},
                                 {.what = "recent_functions"},
                                 {.what = "failures"}};
-    expect_same(w, f, all, COUNT(all));
+    expect_same(w, f, all, countof(all));
 }
 
 static void a_congested_follower_gets_everything_again_in_parts(void **state)
@@ -361,7 +363,7 @@ static void a_congested_follower_gets_everything_again_in_parts(void **state)
     }
     assert_in_range(wire.bytes_max, 1, 80 << 10);
     const struct query all[] = {{.what = "recent", .name = "g299"}, {.what = "failures"}};
-    expect_same(w, f, all, COUNT(all));
+    expect_same(w, f, all, countof(all));
 }
 
 static void copies_of_a_former_leader_and_malformed_copies_are_refused(void **state)
@@ -448,7 +450,7 @@ static void a_restarted_scheduler_has_what_it_saved_without_error_texts(void **s
     assert_int_equal(core_activity_load(f->core, bytes_of(saved.data, saved.size)).code, STATUS_OK);
     assert_int_equal(activity_find(f->core, ACTIVITY_FUNCTION, "g599")->failures.count, 1);
     const struct query all[] = {{.what = "recent", .name = "g599"}, {.what = "recent"}};
-    expect_same(w, f, all, COUNT(all));
+    expect_same(w, f, all, countof(all));
     buffer_close(&saved);
 }
 

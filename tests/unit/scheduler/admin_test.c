@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -555,7 +556,7 @@ static void a_mistyped_function_is_told_the_nearest(void **state)
     char expected[160];
     world_deploy(w, "thumbnail", 1);
     forget_lines(w);
-    for (unsigned i = 0; i < sizeof questions / sizeof questions[0]; i++) {
+    for (unsigned i = 0; i < countof(questions); i++) {
         user_query(w, 10 + i, questions[i], "thumbnial");
         (void)snprintf(expected, sizeof expected,
                        "u1 records %u NOT_FOUND rows=0 no function is named thumbnial; did you "
@@ -563,7 +564,7 @@ static void a_mistyped_function_is_told_the_nearest(void **state)
                        10 + i);
         expect(w, expected);
     }
-    for (unsigned i = 0; i < sizeof actions / sizeof actions[0]; i++) {
+    for (unsigned i = 0; i < countof(actions); i++) {
         user_admin(w, 20 + i, actions[i], "", "function", "thumbnial");
         (void)snprintf(expected, sizeof expected,
                        "u1 reply %u NOT_FOUND no function is named thumbnial; did you mean "

@@ -1,6 +1,7 @@
 /* What is wrong now: when each kind of alert begins and ends, who has taken it, and the limit. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -143,7 +144,7 @@ static void what_is_not_there_cannot_be_taken(void **state)
     struct world *w = *state;
     static const char *const ids[] = {"", "node_lost", "node_lost/", "node_lost/n1", "node/n2"};
     lose_n2(w);
-    for (size_t i = 0; i < sizeof ids / sizeof ids[0]; i++) {
+    for (size_t i = 0; i < countof(ids); i++) {
         char line[128];
         (void)snprintf(line, sizeof line,
                        "u1 reply 8 NOT_FOUND there is no alert \"%s\" now; see skep alerts\n",

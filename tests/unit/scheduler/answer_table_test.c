@@ -1,6 +1,7 @@
 /* Answers that are larger than a message, and their pages. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -86,7 +87,7 @@ static void a_page_behind_the_last_is_empty(void **)
 static void a_row_takes_any_number_of_fields(void **)
 {
     static const size_t widths[] = {1, 500, 3, 81, 81, 82};
-    enum { COUNT = sizeof widths / sizeof widths[0] };
+    enum { COUNT = countof(widths) };
     struct table t = {};
     for (size_t row = 0; row < COUNT; row++) {
         row_begin(&t);

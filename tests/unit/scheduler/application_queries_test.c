@@ -4,6 +4,8 @@
 #include "proto/volume_command.h"
 #include "scheduler/core/model/applications.h"
 
+#include <stdcountof.h>
+
 enum { HOUR_MS = 3600 * 1000, DORA = 5 };
 
 static struct world *w;
@@ -148,7 +150,7 @@ static void a_deletion_takes_only_the_unused_secrets_that_the_application_stored
 {
     const char *const kept[] = {"a/db", "a/shop-secret-key", "a/shop-x-secret-00000a",
                                 "shop-secret-00000a", "a/shop-secret-00000b"};
-    for (size_t k = 0; k < COUNT(kept); k++) {
+    for (size_t k = 0; k < countof(kept); k++) {
         secret_put(kept[k]);
     }
     secret_put("a/shop-secret-00000a");
@@ -158,7 +160,7 @@ static void a_deletion_takes_only_the_unused_secrets_that_the_application_stored
     delete_as(OLGA, "a/shop");
     said("OK 2 functions and 1 secret");
     assert_false(has_secret("a/shop-secret-00000a"));
-    for (size_t k = 0; k < COUNT(kept); k++) {
+    for (size_t k = 0; k < countof(kept); k++) {
         assert_true(has_secret(kept[k]));
     }
 }
@@ -225,7 +227,7 @@ static void a_name_alone_makes_no_function_internal(void **)
     deploy("a/skep-vol-3", "", "skep-vol-3");
     deploy("a/skep-files-y", "", "skep-files-y");
     const char *const of_users[] = {"a/skep-files-x", "a/skep-vol-1", "a/skep-vol-2", "a/tool"};
-    for (size_t k = 0; k < COUNT(of_users); k++) {
+    for (size_t k = 0; k < countof(of_users); k++) {
         assert_false(function_is_internal(find(of_users[k])));
     }
     assert_true(function_is_internal(find("a/skep-vol-3")));
@@ -245,7 +247,7 @@ static void only_a_temporary_function_loses_its_suffix(void **)
         {"a/x-f-dev-olga", "x-dev-olga", "a/x-f-dev-olga"},
         {"a/x-record", "x-record", "a/x-record"},
     };
-    for (size_t k = 0; k < COUNT(cases); k++) {
+    for (size_t k = 0; k < countof(cases); k++) {
         deploy(cases[k].name, "", cases[k].lease);
         assert_string_equal(function_lasting_name(find(cases[k].name)).text, cases[k].lasting);
     }

@@ -1,6 +1,7 @@
 /* What the core writes into the audit log, what waits for it, and the log as replicated state. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -138,7 +139,7 @@ static void only_these_texts_of_commands_reach_a_record(void **)
             word--;
         }
         bool known = strncmp(word, "v-", 2) == 0;
-        for (size_t i = 0; i < sizeof named / sizeof named[0]; i++) {
+        for (size_t i = 0; i < countof(named); i++) {
             known = known || (strlen(named[i]) == (size_t)(dash - word) &&
                               strncmp(word, named[i], strlen(named[i])) == 0);
         }
@@ -420,7 +421,7 @@ static void commands_that_change_nothing_are_counted(void **state)
     static const char *const actions[] = {"invocation.cancel", "dead.redrive",
                                           "dead.purge",        "function.delete",
                                           "secret.delete",     "function.rollback"};
-    enum { ACTIONS = sizeof actions / sizeof actions[0], TRIES = 108 };
+    enum { ACTIONS = countof(actions), TRIES = 108 };
     struct world *w = enforced(state);
     uint64_t before = chain(w)->number;
     for (unsigned i = 0; i < ACTIONS * TRIES; i++) {

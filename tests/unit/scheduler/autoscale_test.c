@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -32,7 +33,7 @@ static void starts_what_the_table_says(void **)
         {"numbers as large as they get", {UINT32_MAX, 0, 0, 1, 0, UINT32_MAX}, UINT32_MAX},
         {"large ones do not wrap", {UINT32_MAX, UINT32_MAX, UINT32_MAX, 1, 0, 10}, 0},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         uint32_t start = autoscale_start(&rows[i].view);
         if (start != rows[i].start) {
             fail_msg("%s: %u to start, %u expected", rows[i].why, start, rows[i].start);
@@ -55,7 +56,7 @@ static void stops_as_the_table_says(void **)
         {"not while calls wait", {1, 0, 2, 1, 0, 10}, 5000, 1000, false},
         {"starting ones do not keep scale_min", {0, 5, 1, 1, 1, 10}, 5000, 1000, false},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         if (autoscale_may_stop(&rows[i].view, rows[i].idle_ms, rows[i].idle_ms_max) !=
             rows[i].stop) {
             fail_msg("%s: %s expected", rows[i].why, rows[i].stop ? "a stop" : "no stop");

@@ -1,6 +1,7 @@
 /* Backlogs that end at once: how much work the leader does in one turn. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -339,8 +340,8 @@ static void searches_find_the_few_invocations_around_a_backlog(void **state)
     forget_lines(w);
     const struct job *oldest = core_catalog(w->core)->jobs.jobs;
     const struct job *newest = ELMT_FROM_HH(oldest->hh.tbl, oldest->hh.tbl->tail);
-    for (size_t f = 0; f < sizeof functions / sizeof functions[0]; f++) {
-        for (size_t k = 0; k < sizeof states / sizeof states[0]; k++) {
+    for (size_t f = 0; f < countof(functions); f++) {
+        for (size_t k = 0; k < countof(states); k++) {
             struct job_search s = {.function = functions[f], .state = states[k], .prefix = ""};
             (void)search_checked(w, &s, oldest->hh.next);
             s.newest = true;

@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -97,7 +98,7 @@ static void builders_accept_only_holds(void **state)
             {.type = MESSAGE_CALL, .request = 8, .call = {.function = name}},
             {.type = MESSAGE_SPAWN, .request = 9, .spawn = {.function = name, .key = ""}},
         };
-        for (size_t i = 0; i < sizeof work / sizeof work[0]; i++) {
+        for (size_t i = 0; i < countof(work); i++) {
             forget_lines(w);
             core_receive(w->core, w->now, 1, &work[i]);
             assert_non_null(strstr(w->text, "is a builder"));
@@ -133,11 +134,11 @@ static void a_builder_sends_only_what_a_deploy_in_its_namespace_needs(void **sta
         {.type = MESSAGE_HOLD_SAVE, .hold_save.function = "shop/" STEP},
         {.type = MESSAGE_HOLD_SAVE, .hold_save.function = "cart"},
     };
-    for (size_t i = 0; i < sizeof allowed / sizeof allowed[0]; i++) {
+    for (size_t i = 0; i < countof(allowed); i++) {
         assert_int_equal(builder_request_check(w->core, instance_n(w, 1), &allowed[i], NULL).code,
                          STATUS_OK);
     }
-    for (size_t i = 0; i < sizeof denied / sizeof denied[0]; i++) {
+    for (size_t i = 0; i < countof(denied); i++) {
         assert_int_equal(builder_request_check(w->core, instance_n(w, 1), &denied[i], NULL).code,
                          STATUS_DENIED);
     }

@@ -2,6 +2,7 @@
 #include "scheduler/state/revoked_list.h"
 #include "tests/unit/scheduler/catalog_kit.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 
 /* ---- Tokens ---- */
@@ -152,7 +153,7 @@ static void joining_anew_revokes_what_the_name_had(void **state)
     have_version(f, VERSION_5);
     APPLY(f, named(COMMAND_NODE_ADMIT, "n1"));
     const char *const ids[] = {"a", "b", "c", "d", "e"};
-    for (size_t i = 0; i < sizeof ids / sizeof ids[0]; i++) {
+    for (size_t i = 0; i < countof(ids); i++) {
         APPLY(f, token_create(ids[i], i < 3 ? "agent" : "user", "", 9000));
     }
     APPLY(f, join("a", "agent", "n2", FAMILY_A)); /* a newcomer */
@@ -196,7 +197,7 @@ static void a_schedulers_name_is_the_last_joiners(void **state)
     struct fixture *f = *state;
     have_version(f, VERSION_5);
     const char *const ids[] = {"a", "b", "c"};
-    for (size_t i = 0; i < sizeof ids / sizeof ids[0]; i++) {
+    for (size_t i = 0; i < countof(ids); i++) {
         APPLY(f, token_create(ids[i], "scheduler", "", 9000));
     }
     APPLY(f, scheduler_put("s3", "127.0.0.1:3"));
@@ -284,7 +285,7 @@ static void the_oldest_revocation_makes_room_when_no_certificate_needs_it(void *
     assert_int_equal(HASH_COUNT(f->catalog.revoked), CATALOG_REVOKED_MAX);
     const char *const there[] = {"0", "2", "more"};
     struct catalog_revoked *r;
-    for (size_t i = 0; i < sizeof there / sizeof there[0]; i++) {
+    for (size_t i = 0; i < countof(there); i++) {
         HASH_FIND_STR(f->catalog.revoked, there[i], r);
         assert_non_null(r);
     }

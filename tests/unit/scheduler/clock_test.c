@@ -1,6 +1,7 @@
 /* The cluster's time: which clock it follows, and what that does to work. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -444,8 +445,8 @@ static void time_passes(struct world *w, uint64_t ms)
     w->now.unix_ms += ms;
 }
 
-#define RIGHT_COUNT (sizeof rights / sizeof rights[0])
-#define OUTCOME_COUNT (sizeof outcomes / sizeof outcomes[0])
+#define RIGHT_COUNT (countof(rights))
+#define OUTCOME_COUNT (countof(outcomes))
 
 static void expect_right(struct world *w, const struct right *r, const char *when, bool works)
 {

@@ -1,6 +1,7 @@
 /* The settings that shape a deploy: the ceiling for egress, and the names of GPUs. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -176,7 +177,7 @@ static void gpu_names_are_mapped(void **)
         {"T4=none", "L4", "T4,L4", "L4"},
         {"T4=none", "L4", "T4,H100", "none"},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         struct gpu_name out;
         const struct gpu_names names = {rows[i][0], has_model, rows[i][1]};
         assert_true(status_is_ok(setting_check(GPU_NAMES_SETTING, rows[i][0], NULL)));
@@ -189,7 +190,7 @@ static void gpu_names_are_mapped(void **)
         ""};
     assert_int_equal(gpu_names_map(&wordy, "A,B", &out, NULL).code, STATUS_LIMIT);
     static const char *const bad[] = {"T4", "T4=", "=L4", "T4=L4,A100", "T4=L4=A", "T4=L4,t4=any"};
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         assert_int_equal(setting_check(GPU_NAMES_SETTING, bad[i], NULL).code, STATUS_INVALID);
     }
 }

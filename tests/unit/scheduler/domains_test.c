@@ -1,6 +1,7 @@
 /* Domains, the routes that the leader sends to skep-web, and requests without a token. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -392,7 +393,7 @@ static void a_renewal_and_a_removal_are_recorded_with_the_namespace(void **state
         {.type = COMMAND_DOMAIN_PUT, .command_domain_put = {.host = "a.test", .space = ""}},
         {.type = COMMAND_DOMAIN_DELETE, .command_domain_delete = {.host = "a.test"}}};
     assert_int_equal(put(w, "a.test", "shop", "", 0), STATUS_OK);
-    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
+    for (size_t i = 0; i < countof(commands); i++) {
         struct audit_record record;
         audit_record_of(core_catalog(w->core), &commands[i], &record);
         assert_string_equal(record.detail, "namespace=shop");

@@ -3,6 +3,7 @@
  * secret succeed. The limits are the defaults, except where a function here lowers one. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -412,7 +413,7 @@ static void shop_exhausts_a_resource_and_bank_works(void **state)
 
 int main(void)
 {
-    enum { COUNT = sizeof resources / sizeof resources[0] };
+    enum { COUNT = countof(resources) };
     struct resource rows[COUNT];
     struct CMUnitTest tests[COUNT];
     for (size_t i = 0; i < COUNT; i++) {

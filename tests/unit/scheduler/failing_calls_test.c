@@ -3,6 +3,8 @@
 
 #include "scheduler/state/access_private.h"
 
+#include <stdcountof.h>
+
 #define ROLLBACK_TO(revision) "skep function rollback a/f --revision " revision "ab00000000"
 
 /* One call after another, each of which ends with the code. */
@@ -67,7 +69,7 @@ static void a_developer_learns_of_it_without_traffic(void **state)
     expect_alert(w, ROLLBACK_TO("01"));
     assert_false(ask(w, OLGA, "alerts", ""));
     static const char *const own[] = {"why", "function", "recent_functions"};
-    for (size_t k = 0; k < COUNT(own); k++) {
+    for (size_t k = 0; k < countof(own); k++) {
         assert_true(ask(w, OLGA, own[k], "a/f"));
         expect_records(w, ROLLBACK_TO("01"));
         (void)ask(w, NOBODY, own[k], "a/f");
@@ -216,7 +218,7 @@ static void a_quote_is_one_line_of_whole_characters(void **state)
     const char *const errors[] = {"first\nsecond", error};
     const char *const quotes[] = {"last error: first command=", "007 command="};
     calls(w, 3, STATUS_FAILED);
-    for (size_t k = 0; k < COUNT(errors); k++) {
+    for (size_t k = 0; k < countof(errors); k++) {
         assert_true(call(w, OLGA, 1, "a/f"));
         agent_result(w, 1, w->invocations.count, 1, w->instances.count, STATUS_FAILED, errors[k]);
         expect_alert(w, quotes[k]);

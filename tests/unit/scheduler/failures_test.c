@@ -6,6 +6,8 @@
 #include "scheduler/state/function_changes.h"
 #include "scheduler/state/values/attempt_records.h"
 
+#include <stdcountof.h>
+
 static const char *id_of(struct id128 id, char prefix)
 {
     static char texts[2][ID_STRING_BYTES];
@@ -310,7 +312,7 @@ static void lists_select_a_namespace(void **state)
     (void)setup(state);
     struct world *w = *state;
     static const char *const lists[] = {"invocations", "dead", "instances", "why", "failures"};
-    for (size_t k = 0; k < COUNT(lists); k++) {
+    for (size_t k = 0; k < countof(lists); k++) {
         assert_true(ASK(w, lists[k], .space = "hidden") > 0);
         assert_true(ASK(w, lists[k], .space = "a") >= 0);
         assert_null(strstr(w->records, "hidden"));

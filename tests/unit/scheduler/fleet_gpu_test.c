@@ -4,6 +4,7 @@
 #include "scheduler/placement/gpu_fit.h"
 #include "scheduler/placement/gpu_prices.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 
 static bool is_of_kind(struct gpu_report g, const char *model, uint64_t memory)
@@ -43,7 +44,7 @@ static void a_model_is_asked_for_by_its_words(void **)
         {"T4", NULL, true},
         {"", "T4", false},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         assert_int_equal(is_of_kind((struct gpu_report){.model = rows[i].model}, rows[i].wanted, 0),
                          rows[i].fits);
     }

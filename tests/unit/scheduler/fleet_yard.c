@@ -2,6 +2,7 @@
 
 #include "common/mem.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 
 static struct {
@@ -71,7 +72,7 @@ void yard_resize(struct yard_node *n, uint64_t cpu_millis, uint64_t memory_bytes
 
 void yard_label(struct yard_node *n, const char *key, const char *value)
 {
-    assert_true(n->facts.labels_count < sizeof n->labels / sizeof n->labels[0]);
+    assert_true(n->facts.labels_count < countof(n->labels));
     n->labels[n->facts.labels_count++] = (struct pair){.key = key, .value = value};
     yard_describe(n);
 }

@@ -1,6 +1,7 @@
 /* The ports of web functions on a cluster without a domain. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -227,7 +228,7 @@ static void a_namespace_leaves_ports_to_the_others(void **state)
     struct world *w = *state;
     set(w, FUNCTIONS_PORTS_SETTING, "9000-9003");
     const char *const names[] = {"a", "b", "c", "d", "shop/a", "shop/b"};
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         deploy(w, names[i]);
         if (i == 3) {
             shows(w, "why", "d",
@@ -294,11 +295,11 @@ static void the_settings_refuse_bad_values(void **)
     const char *const ranges[] = {"8501",        "1023-1030", "9-8",   "9001-9000", "2000-3000",
                                   "65535-65536", "8501-",     "-8501", "8501-8502x"};
     const char *const hosts[] = {"a b/c", "*", "*.com", "a.test:443", "1.2.3", "Upper.test"};
-    for (size_t i = 0; i < sizeof ranges / sizeof ranges[0]; i++) {
+    for (size_t i = 0; i < countof(ranges); i++) {
         assert_int_equal(setting_check(FUNCTIONS_PORTS_SETTING, ranges[i], NULL).code,
                          STATUS_INVALID);
     }
-    for (size_t i = 0; i < sizeof hosts / sizeof hosts[0]; i++) {
+    for (size_t i = 0; i < countof(hosts); i++) {
         assert_int_equal(setting_check(GATEWAY_NAMES_SETTING, hosts[i], NULL).code, STATUS_INVALID);
     }
     assert_int_equal(setting_check(FUNCTIONS_PORTS_SETTING, "2000-2999", NULL).code, STATUS_OK);

@@ -3,6 +3,8 @@
 
 #include "scheduler/state/access_private.h"
 
+#include <stdcountof.h>
+
 static void hidden_becomes_private(struct world *w)
 {
     ALICE_DOES(w, NAMESPACE_SET, namespace_set, .name = "hidden", .is_private = "yes",
@@ -19,11 +21,11 @@ static void a_root_gets_no_data_of_a_private_namespace_by_any_request(void **sta
     const char *const names[] = {"hidden/f", ids[0], ids[1], "", "hidden", "n1"};
     grant(w, "nobody", "root", "cluster");
     hidden_becomes_private(w);
-    for (size_t n = 0; n < COUNT(questions) * COUNT(names); n++) {
-        (void)ask(w, NOBODY, questions[n % COUNT(questions)], names[n / COUNT(questions)]);
+    for (size_t n = 0; n < countof(questions) * countof(names); n++) {
+        (void)ask(w, NOBODY, questions[n % countof(questions)], names[n / countof(questions)]);
         if (strstr(w->records, "hidden-error") != NULL ||
             strstr(w->records, "hidden-key") != NULL) {
-            fail_msg("%s: %s", questions[n % COUNT(questions)], w->records);
+            fail_msg("%s: %s", questions[n % countof(questions)], w->records);
         }
     }
     for (size_t n = 0; n < REQUESTS; n++) {
@@ -80,7 +82,7 @@ static void deploy_with_env(struct world *w, unsigned revision, const char *mode
 {
     struct pair env[] = {{.key = "FIRST", .value = "same"}, {.key = "MODE", .value = mode}};
     w->spec.env = env;
-    w->spec.env_count = COUNT(env);
+    w->spec.env_count = countof(env);
     world_deploy(w, "hidden/f", revision);
     w->spec.env_count = 0;
 }
@@ -171,7 +173,7 @@ static void an_outsider_deploys_no_caller_of_a_private_function(void **state)
 {
     struct world *w = *state;
     struct text callees[] = {{"a/f"}, {"hidden/f"}};
-    struct function_spec spec = {.name = "g", .calls = callees, .calls_count = COUNT(callees)};
+    struct function_spec spec = {.name = "g", .calls = callees, .calls_count = countof(callees)};
     const struct message deploy = {.type = MESSAGE_DEPLOY, .request = 7, .deploy.spec = &spec};
     hidden_becomes_private(w);
     assert_false(pass(w, NOBODY, &deploy));

@@ -1,6 +1,8 @@
 /* The gate, by loops over the whole access table: a row that is added is tested with the others. */
 #include "tests/unit/scheduler/gate_world.h"
 
+#include <stdcountof.h>
+
 static void a_person_without_a_binding_is_refused_everywhere(void **state)
 {
     struct world *w = *state;
@@ -34,7 +36,7 @@ static const char *const handlers[] = {QUERIES(ROW_HANDLER) ACTIONS(ROW_HANDLER)
 static void the_core_runs_its_own_handlers_and_refuses_the_servers(void **state)
 {
     struct world *w = *state;
-    for (size_t n = 0; n < COUNT(questions) + COUNT(actions); n++) {
+    for (size_t n = 0; n < countof(questions) + countof(actions); n++) {
         struct any r;
         const struct access_row *row = any_fill(&r, n, "a/f", "");
         assert_true(pass(w, ALICE, &r.m));
@@ -52,7 +54,7 @@ static void a_follower_runs_no_handler_of_the_core(void **state)
 {
     struct world *w = *state;
     world_follow(w, "elsewhere:1");
-    for (size_t n = 0; n < COUNT(questions) + COUNT(actions); n++) {
+    for (size_t n = 0; n < countof(questions) + countof(actions); n++) {
         struct any r;
         const struct access_row *row = any_fill(&r, n, "a/f", "");
         (void)pass(w, ALICE, &r.m);
@@ -94,9 +96,9 @@ static void what_is_of_another_namespace_is_as_what_is_not_there(void **state)
                                     {ids[1], ids[3], ids[1], ids[3]},
                                     {ids[2], ids[4], ids[2], ids[4]},
                                     {begins[0], begins[1], begins[0], begins[1]}};
-    for (size_t n = 0; n < REQUESTS * (COUNT(pairs) + 1); n++) {
+    for (size_t n = 0; n < REQUESTS * (countof(pairs) + 1); n++) {
         static char answers[2][8100];
-        bool all_of = n / REQUESTS == COUNT(pairs); /* --function */
+        bool all_of = n / REQUESTS == countof(pairs); /* --function */
         const char *const *pair = pairs[all_of ? 0 : n / REQUESTS];
         const struct access_row *row = NULL;
         for (size_t k = 0; k < 2; k++) {
@@ -126,10 +128,10 @@ static void no_list_tells_of_another_namespace(void **state)
     struct world *w = *state;
     static const char *const names[] = {"",  "a/f", "a/hidde", "hidde/f",    "n1",
                                         "v", "f",   "cluster", "log.read a", "log.read"};
-    for (size_t n = 0; n < COUNT(questions) * COUNT(names); n++) {
-        (void)ask(w, OLGA, questions[n % COUNT(questions)], names[n / COUNT(questions)]);
+    for (size_t n = 0; n < countof(questions) * countof(names); n++) {
+        (void)ask(w, OLGA, questions[n % countof(questions)], names[n / countof(questions)]);
         if (strstr(w->text, "hidden") != NULL || strstr(w->records, "hidden") != NULL) {
-            fail_msg("%s: %s%s", questions[n % COUNT(questions)], w->text, w->records);
+            fail_msg("%s: %s%s", questions[n % countof(questions)], w->text, w->records);
         }
     }
     assert_true(ask(w, OLGA, "functions", ""));
@@ -140,7 +142,7 @@ static void an_operator_sees_states_but_no_words_of_functions(void **state)
 {
     struct world *w = *state;
     grant(w, "nobody", "operator", "cluster");
-    for (size_t n = 0; n < 2 * COUNT(questions); n++) {
+    for (size_t n = 0; n < 2 * countof(questions); n++) {
         (void)ask(w, NOBODY, questions[n / 2], n % 2 == 0 ? "" : "hidden/f");
         if (strstr(w->records, "hidden-error") != NULL ||
             strstr(w->records, "hidden-key") != NULL) {
@@ -179,7 +181,7 @@ static void a_reservation_needs_the_permissions_for_settings_and_nodes(void **st
                                        "namespace.shop.confined"};
     struct world *w = *state;
     struct text may[] = {{"setting.change"}, {"node.change"}};
-    for (size_t count = 1; count <= COUNT(may); count++) {
+    for (size_t count = 1; count <= countof(may); count++) {
         const char *role = count == 1 ? "tuner" : "planner";
         const struct command put = {
             .type = COMMAND_ROLE_PUT,
@@ -187,11 +189,11 @@ static void a_reservation_needs_the_permissions_for_settings_and_nodes(void **st
             .command_role_put = {.name = role, .may = may, .may_count = count}};
         assert_int_equal(world_apply(w, &put).code, STATUS_OK);
         grant(w, "nobody", role, "cluster");
-        for (size_t i = 0; i < COUNT(keys); i++) {
+        for (size_t i = 0; i < countof(keys); i++) {
             const struct message m = {.type = MESSAGE_ADMIN,
                                       .request = 7,
                                       .admin = {.action = "setting.set", .name = keys[i]}};
-            assert_int_equal(pass(w, NOBODY, &m), i == 0 || count == COUNT(may));
+            assert_int_equal(pass(w, NOBODY, &m), i == 0 || count == countof(may));
         }
     }
 }
@@ -202,7 +204,7 @@ static void an_operator_does_not_say_how_long_things_are_kept(void **state)
                                        "audit.sign_every",   "backup.since",       "backup.stored"};
     struct world *w = *state;
     grant(w, "nobody", "operator", "cluster");
-    for (size_t i = 0; i < COUNT(keys); i++) {
+    for (size_t i = 0; i < countof(keys); i++) {
         const struct message m = {.type = MESSAGE_ADMIN,
                                   .request = 7,
                                   .admin = {.action = "setting.set", .name = keys[i]}};
@@ -225,7 +227,7 @@ static void neither_an_operator_nor_a_reader_of_backups_redirects_them(void **st
                      STATUS_OK);
     grant(w, "nobody", "operator", "cluster");
     grant(w, "nobody", "saver", "cluster");
-    for (size_t i = 0; i < COUNT(changes); i++) {
+    for (size_t i = 0; i < countof(changes); i++) {
         const struct message m = {.type = MESSAGE_ADMIN,
                                   .request = 7,
                                   .admin = {.action = changes[i], .name = "file:/b"}};
@@ -488,7 +490,7 @@ static void a_certificate_that_is_no_longer_accepted_can_finish_its_calls(void *
     a_newcomer_gets_neither_the_former_holders_results_nor_company(state);
     assert_false(call(w, TOKEN, 7, "a/f"));
     const enum message_type going_on[] = {MESSAGE_CREDIT, MESSAGE_ITEMS, MESSAGE_CALL_CANCEL};
-    for (size_t k = 0; k < COUNT(going_on); k++) {
+    for (size_t k = 0; k < countof(going_on); k++) {
         assert_true(pass(w, TOKEN, &(struct message){.type = going_on[k]}));
     }
 }
@@ -570,8 +572,8 @@ static void why_a_start_failed_is_told_to_readers_of_the_log_alone(void **state)
     id_format(invocation_n(w, 3), INVOCATION_PREFIX, id);
     const char *const names[] = {"", "a/f", id};
     unsigned told = 0;
-    for (size_t n = 0; n < COUNT(names) * COUNT(questions); n++) {
-        const char *what = questions[n / COUNT(names)], *name = names[n % COUNT(names)];
+    for (size_t n = 0; n < countof(names) * countof(questions); n++) {
+        const char *what = questions[n / countof(names)], *name = names[n % countof(names)];
         (void)ask(w, NOBODY, what, name);
         if (strstr(w->records, "last-words") != NULL) {
             fail_msg("%s: %s", what, w->records);

@@ -6,6 +6,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -25,8 +26,7 @@ enum { ALICE = 1, OLGA = 2, NOBODY = 3, TOKEN = 4 };
 static const char *const questions[] = {QUERIES(ROW_NAME)};
 static const char *const actions[] = {ACTIONS(ROW_NAME)};
 static const enum message_type types[] = {USER_MESSAGES(ROW_TYPE)};
-#define COUNT(all) (sizeof(all) / sizeof(all)[0])
-#define REQUESTS (COUNT(questions) + COUNT(actions) + COUNT(types))
+#define REQUESTS (countof(questions) + countof(actions) + countof(types))
 
 static inline void as_alice(struct world *w, struct command cmd)
 {
@@ -173,14 +173,14 @@ static inline const struct access_row *any_fill(struct any *r, size_t n, const c
                  {"reason", "none", 0},
                  {"hash", "1111111111111111111111111111111111111111111111111111111111111111", 0}}};
     struct message *m = &r->m;
-    m->type = n < COUNT(questions) ? MESSAGE_QUERY
-              : n < COUNT(questions) + COUNT(actions)
+    m->type = n < countof(questions) ? MESSAGE_QUERY
+              : n < countof(questions) + countof(actions)
                   ? MESSAGE_ADMIN
-                  : types[n - COUNT(questions) - COUNT(actions)];
+                  : types[n - countof(questions) - countof(actions)];
     if (m->type == MESSAGE_QUERY) {
         m->query = (struct query){.what = questions[n], .name = name};
     } else if (m->type == MESSAGE_ADMIN) {
-        m->admin = (struct admin){actions[n - COUNT(questions)], name, r->args, COUNT(r->args)};
+        m->admin = (struct admin){actions[n - countof(questions)], name, r->args, countof(r->args)};
     } else if (m->type == MESSAGE_CALL) {
         m->call.function = name;
     } else if (m->type == MESSAGE_SPAWN) {

@@ -1,6 +1,7 @@
 /* Which hosts the CA signs for a gateway, and what such a certificate is good for. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -114,7 +115,7 @@ static void the_certificate_is_no_identity_and_belongs_to_one_gateway(void **)
     assert_int_equal(https_read(ca, cert, &terms.gateway, NOW_S + 61, &read, NULL).code,
                      STATUS_DENIED);
     char *const texts[] = {ca, ca_key, other, other_key, csr, key, cert};
-    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+    for (size_t i = 0; i < countof(texts); i++) {
         mem_free(texts[i]);
     }
 }

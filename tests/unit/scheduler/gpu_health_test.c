@@ -5,6 +5,8 @@
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/scaling/release_runs.h"
 
+#include <stdcountof.h>
+
 enum { GPUS = 4, AGENT_2 = 102, HOUR_MS = 3600000, KEY = 77 };
 
 static struct gpu_report gpus[GPUS];
@@ -425,7 +427,7 @@ static void an_agent_that_cannot_read_its_driver_closes_nothing(void **)
                                             GPU_STATE_OFF, GPU_STATE_NONE};
     have_gpus(1);
     have_instances(1);
-    for (size_t k = 0; k < sizeof states / sizeof states[0]; k++) {
+    for (size_t k = 0; k < countof(states); k++) {
         inventory = (struct gpu_inventory){.state = states[k]};
         inventory_report();
         world_run(w, 100);

@@ -2,6 +2,7 @@
  * from its first moment. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -139,7 +140,7 @@ static void whoever_asks_is_told_how_to_free_it(void **state)
     spawn(w, 7, "x");
     id_format(invocation_n(w, 2), INVOCATION_PREFIX, id);
     const char *const names[] = {"", "f", id};
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         user_query(w, 8, "why", names[i]);
         expect_records(w, text);
     }

@@ -1,6 +1,7 @@
 /* The leader's rules for holds. The simulator's feature `holds` adds faults. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -393,7 +394,7 @@ static void options_are_checked(void **state)
     customer_spawn(*state, "ann");
     has(*state, "INVALID subdirectory: f has no writable volume");
     struct world *w = with_volume(state);
-    for (size_t k = 0; k < sizeof wrong / sizeof wrong[0]; k++) {
+    for (size_t k = 0; k < countof(wrong); k++) {
         customer_spawn(w, wrong[k]);
         has(w, "INVALID subdirectory");
     }

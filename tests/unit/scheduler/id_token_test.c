@@ -1,6 +1,7 @@
 /* Which ID tokens are accepted, and the cause that each refusal names. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -98,7 +99,7 @@ static void expect_of(const char *changes, const char *cause)
 static void rsa_and_ec_signatures_are_accepted(void **)
 {
     static const char *const algs[] = {"RS256", "RS512", "PS256", "ES256"};
-    for (size_t i = 0; i < sizeof algs / sizeof algs[0]; i++) {
+    for (size_t i = 0; i < countof(algs); i++) {
         sign_with(algs[i][0] == 'E' ? ec : rsa, algs[i], json_object());
         expect(NULL);
         assert_string_equal(token.user.text, "ann_shop");
@@ -148,7 +149,7 @@ static void each_bad_claim_is_named(void **)
         {"{'groups':{}}", "neither a string nor an array"},
         {"{'groups':null,'_claim_names':{'groups':'src1'}}", "because of its size"},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         expect_of(rows[i][0], rows[i][1]);
     }
 }
@@ -203,7 +204,7 @@ static void unsigned_and_symmetric_tokens_are_refused(void **)
                                           {"e30.e30.e30.e30.e30", "three parts"},
                                           {"e30.W10.", "malformed"},
                                           {"", "three parts"}};
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         text.size = 0;
         assert_true(status_is_ok(buffer_printf(&text, "%s", rows[i][0])));
         expect(rows[i][1]);

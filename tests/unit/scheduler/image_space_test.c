@@ -11,6 +11,8 @@
 #include "scheduler/core/model/node_images.h"
 #include "scheduler/core/model/nodes.h"
 
+#include <stdcountof.h>
+
 #define GIB (UINT64_C(1) << 30)
 
 static struct world *w;
@@ -82,7 +84,7 @@ static void schedulers_hold(uint64_t first_gib, uint64_t second_gib, uint64_t th
 {
     const uint64_t gib[] = {first_gib, second_gib, third_gib};
     struct member_health *h = core_member_health(w->core);
-    h->count = COUNT(gib);
+    h->count = countof(gib);
     for (size_t i = 0; i < h->count; i++) {
         h->members[i] = (struct member_view){.id = i + 1,
                                              .name = {{'s', (char)('1' + i)}},
@@ -282,7 +284,7 @@ static void the_list_tells_old_from_current_uses(void **)
     have_three_versions("40Gi");
     assert_int_equal(layer_put("a", 4, 10), STATUS_OK);
     const char *const uses[] = {" use=old ", " use=old ", " use=current ", " use= "};
-    for (unsigned n = 1; n <= COUNT(uses); n++) {
+    for (unsigned n = 1; n <= countof(uses); n++) {
         assert_true(ask(w, OLGA, "image", ref_n(n)));
         expect_records(w, uses[n - 1]);
     }
@@ -293,7 +295,7 @@ static void a_malformed_question_is_invalid(void **)
     const struct query bad[] = {{.bytes = UINT64_MAX},
                                 {.bytes = 1, .next_bytes = 2},
                                 {.bytes = 1, .kept = bytes_of("short", 5)}};
-    for (size_t i = 0; i < COUNT(bad); i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         assert_true(space_ask(OLGA, bad[i]));
         expect_part(w->text, "INVALID");
     }

@@ -14,6 +14,8 @@
 #include "scheduler/state/image_quota.h"
 #include "scheduler/state/inventories.h"
 
+#include <stdcountof.h>
+
 enum { IVY = 5, IAN = 6, BASE = 1, KIB = 1024 };
 
 static struct world *w;
@@ -473,7 +475,7 @@ static void a_node_keeps_the_layers_and_saves_that_the_cluster_has(void **)
 {
     enum { STORED_IMAGE = 1 }; /* proto/stored_kind.h conflicts with namespace_limits.h. */
     struct stored_item items[6];
-    for (unsigned k = 0; k < COUNT(items); k++) {
+    for (unsigned k = 0; k < countof(items); k++) {
         items[k] =
             (struct stored_item){.kind = STORED_IMAGE, .id = digest_n(k + 1), .function = "a/gone"};
     }
@@ -486,7 +488,7 @@ static void a_node_keeps_the_layers_and_saves_that_the_cluster_has(void **)
     assert_int_equal(put_on(layer, 5, 0), STATUS_OK);
     assert_int_equal(deploy_on(3), STATUS_OK);
     const struct message beat = {.type = MESSAGE_HEARTBEAT,
-                                 .heartbeat = {.stored = items, .stored_count = COUNT(items)}};
+                                 .heartbeat = {.stored = items, .stored_count = countof(items)}};
     core_receive(w->core, w->now, core_node_peer(w->core, "n1"), &beat);
     assert_non_null(strstr(w->text, "a1 2=a/g;6=;"));
 }

@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -227,7 +228,7 @@ static void names_of_images_are_read(void **)
     static const char *const wrong[] = {
         "",         "A",       "a@",       "a@sha256:", "a@sha256:12",
         "a@md5:00", "default", "a:latest", "a/b/c",     "@sha256:00"};
-    for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
+    for (size_t i = 0; i < countof(wrong); i++) {
         assert_int_not_equal(image_ref_parse(wrong[i], &r, NULL).code, STATUS_OK);
     }
 }

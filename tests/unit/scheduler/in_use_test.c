@@ -2,6 +2,7 @@
  * in use for as long as that revision serves or runs work. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -129,7 +130,7 @@ static void expect_use(struct world *w, const char *how, const char *answer)
     expect_listed(w, "caches", "used_by=\n", how == NULL);
     expect_listed(w, "images", "in_use=true", how != NULL);
     user_admin(w, 2, "image.gc", "", NULL, NULL);
-    for (size_t k = 0; k < sizeof deletions / sizeof deletions[0]; k++) {
+    for (size_t k = 0; k < countof(deletions); k++) {
         forget_lines(w);
         user_admin(w, 3, deletions[k][0], deletions[k][1], NULL, NULL);
         if (strstr(w->text, answer) == NULL) {

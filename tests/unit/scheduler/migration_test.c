@@ -1,6 +1,7 @@
 /* The migration of a state from before VERSION_OLDEST: one command, before the core leads. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -72,7 +73,7 @@ static void each_state_goes_to_the_lowest_version_that_has_its_rules(void **stat
                 {VERSION_10, VERSION_21, VERSION_22},
                 {VERSION_19, VERSION_21, VERSION_22},
                 {VERSION_20, VERSION_21, VERSION_21}};
-    for (size_t k = 0; k < sizeof rows / sizeof rows[0]; k++) {
+    for (size_t k = 0; k < countof(rows); k++) {
         struct command cmd;
         struct world *w = stored_empty(state, rows[k].from);
         assert_true(migration_is_due(w->core, w->now, &cmd));
@@ -113,7 +114,7 @@ static void a_repeated_migration_changes_nothing(void **state)
 static void functions_from_before_version_20_get_no_ports(void **state)
 {
     static const uint32_t versions[] = {1, VERSION_5, VERSION_10, VERSION_19};
-    for (size_t k = 0; k < sizeof versions / sizeof versions[0]; k++) {
+    for (size_t k = 0; k < countof(versions); k++) {
         struct world *w = stored(state, versions[k]);
         world_lead(w, WORLD_TERM);
         assert_string_equal(ports(w), "none");
@@ -150,7 +151,7 @@ static void a_new_cluster_and_one_of_version_20_keep_the_default_ports(void **st
 static void a_finalization_by_release_0_3_0_replays_as_it_ran(void **state)
 {
     static const uint32_t versions[] = {1, VERSION_19};
-    for (size_t k = 0; k < sizeof versions / sizeof versions[0]; k++) {
+    for (size_t k = 0; k < countof(versions); k++) {
         struct world *w = stored(state, versions[k]);
         world_raise(w, VERSION_21);
         for (int finalized = 0; finalized < 2; finalized++) {

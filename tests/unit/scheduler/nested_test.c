@@ -1,6 +1,7 @@
 /* Calls between functions in the leader's core. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -78,7 +79,7 @@ static int setup(void **state)
     world_deploy(w, "child", 2);
     world_deploy(w, "shop/child", 3);
     w->spec.calls = callees;
-    w->spec.calls_count = sizeof callees / sizeof callees[0];
+    w->spec.calls_count = countof(callees);
     return 0;
 }
 

@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -859,9 +860,8 @@ static void the_leader_corrects_the_owners_of_stored_items(void **state)
         {.kind = STORED_VOLUME, .id = {{6}}, .cache = "weights", .function = ""},
         {.kind = STORED_VOLUME, .id = {{7}}, .cache = "lab/weights", .function = "p"},
     };
-    const struct message beat = {
-        .type = MESSAGE_HEARTBEAT,
-        .heartbeat = {.stored = items, .stored_count = sizeof items / sizeof items[0]}};
+    const struct message beat = {.type = MESSAGE_HEARTBEAT,
+                                 .heartbeat = {.stored = items, .stored_count = countof(items)}};
     struct volume_use cache = {
         .path = "/weights", .cache = "weights", .directory = "", .bytes = 16 << 20};
     w->spec.volumes = &cache;

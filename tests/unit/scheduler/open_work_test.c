@@ -8,6 +8,8 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/open_work.h"
 
+#include <stdcountof.h>
+
 #define SERIAL FAMILY "0000000000000001"
 #define RENEWED FAMILY "0000000000000002"
 #define HASH ((struct digest){{1}})
@@ -76,7 +78,7 @@ static void custom_role(struct world *w, uint64_t ms)
 {
     struct text may[] = {
         {"function.call"}, {"invocation.spawn"}, {"function.deploy"}, {"secret.write"}};
-    ALICE_DOES(w, ROLE_PUT, role_put, "custom", may, COUNT(may));
+    ALICE_DOES(w, ROLE_PUT, role_put, "custom", may, countof(may));
     grant(w, "kim", "custom", "shop");
     certificate_open(w, ms);
 }
@@ -84,7 +86,7 @@ static void custom_role(struct world *w, uint64_t ms)
 static void unenforced(struct world *w, uint64_t ms)
 {
     static const char *const keepers[] = {"safe-1", "safe-2"};
-    for (size_t n = 0; n < COUNT(keepers); n++) {
+    for (size_t n = 0; n < countof(keepers); n++) {
         struct state_use seen = {
             .user = keepers[n], .scope = "", .permission = "", .time_ms = w->now.unix_ms};
         ALICE_DOES(w, USER_PUT, user_put, keepers[n], USER_EMERGENCY);
@@ -128,7 +130,7 @@ static void sign_on(struct world *w, uint64_t ms)
     struct pair options[] = {{"issuer", "https://id.invalid", 0},
                              {"client", "skep", 0},
                              {"valid", ms == SHORT_MS ? "7s" : "1h", 0}};
-    ALICE_DOES(w, SSO_SET, sso_set, .options = options, .options_count = COUNT(options),
+    ALICE_DOES(w, SSO_SET, sso_set, .options = options, .options_count = countof(options),
                .groups = &(struct pair){"team", "developer@shop", 0}, .groups_count = 1);
     grant(w, "kim", "viewer", "shop");
     ALICE_DOES(w, SSO_USER, sso_user, "kim", SSO_LINK, "kim");
@@ -516,8 +518,8 @@ static void combination_run(const struct way *y, const struct work *k, unsigned 
 
 static void all_work_ends_with_its_right_and_gets_no_later_secret(void **)
 {
-    for (const struct way *y = ways; y < ways + COUNT(ways); y++) {
-        for (const struct work *k = works; k < works + COUNT(works); k++) {
+    for (const struct way *y = ways; y < ways + countof(ways); y++) {
+        for (const struct work *k = works; k < works + countof(works); k++) {
             for (unsigned v = 0; v < (y->needs_opener ? WITHOUT_OPENER : VARIANTS); v++) {
                 combination_run(y, k, v);
             }
@@ -529,7 +531,7 @@ static void all_work_ends_with_its_right_and_gets_no_later_secret(void **)
 /* A namespace that turns private leaves the right to upload for other namespaces. */
 static void the_lanes_of_an_upload_end_with_its_right(void **)
 {
-    for (const struct way *y = ways; y < ways + COUNT(ways); y++) {
+    for (const struct way *y = ways; y < ways + countof(ways); y++) {
         void *state;
         struct world *w = world_for(&state, &works[STREAM]);
         (void)snprintf(running, sizeof running, "%s; upload", y->name);

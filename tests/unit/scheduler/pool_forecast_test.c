@@ -1,6 +1,7 @@
 /* The load that a pool prepares for, and how long it keeps machines. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -155,7 +156,7 @@ static void the_noisy_tail_of_a_batch_is_no_second_burst(void **)
 {
     static struct pool_bursts b;
     static const double loads[] = {100, 24, 24.1, 5, 0, 0.1, 0};
-    for (size_t k = 0; k < sizeof loads / sizeof loads[0]; k++) {
+    for (size_t k = 0; k < countof(loads); k++) {
         pool_bursts_note(&b, loads[k], 0);
     }
     assert_false(pool_bursts_recur(&b));

@@ -3,6 +3,8 @@
 
 #include "scheduler/core/model/nodes.h"
 
+#include <stdcountof.h>
+
 enum { FIRST_PEER = 1000 };
 
 struct provider provider;
@@ -34,7 +36,7 @@ void pool_create(const char *name, const char *max)
                           {.key = "idle", .value = "10s"},
                           {.key = "cpu", .value = "1"},
                           {.key = "memory", .value = "1000"}};
-    admin("pool.set", name, args, sizeof args / sizeof args[0]);
+    admin("pool.set", name, args, countof(args));
 }
 
 static void order_run(const char *pool, const char *id, const char *verb, const char *name)

@@ -14,6 +14,8 @@
 #include "scheduler/core/scaling/prefetch.h"
 #include "scheduler/core/scaling/trial_starts.h"
 
+#include <stdcountof.h>
+
 /* ---- How many ---- */
 
 static void a_backlog_brings_machines_and_idle_instances_hold_none(void **)
@@ -499,7 +501,7 @@ static void a_plan_learns_where_an_instance_would_fit(void **)
     expect_fit(2000, "fits=pool pools=pool cpu can add a machine");
     expect_fit(3000, "fits=never pools=pool cpu has machines with only 2 of CPU");
     const char *const bad[] = {"", "0", "zz", "ffff"};
-    for (size_t k = 0; k < sizeof bad / sizeof bad[0]; k++) {
+    for (size_t k = 0; k < countof(bad); k++) {
         fit_ask(bad[k]);
         assert_non_null(strstr(provider.world->text, "INVALID"));
     }

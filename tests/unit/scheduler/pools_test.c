@@ -7,6 +7,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -86,7 +87,7 @@ static void set_changes_only_what_it_names(void **state)
         {"max_age", "7d"},  {"cpu", "1.5"},      {"memory", "2Gi"},   {"gpus", "2"},
         {"gpu_model", "a"}, {"images", "no"},    {"egress", "yes"},   {"label", "zone=a"},
         {"option", "b=2"},  {"option", "a=x=y"}, {"option", "c=3"},   {"option", "b="}};
-    for (size_t i = 0; i < sizeof args / sizeof args[0]; i++) {
+    for (size_t i = 0; i < countof(args); i++) {
         set(w, args[i][0], args[i][1]);
     }
     user_query(w, 2, "pool", "cpu");
@@ -119,7 +120,7 @@ static void bad_values_are_refused_by_name(void **state)
                                          {"option", "=a", "option"},
                                          {"size", "1", "size: a pool has no such setting"}};
     const uint64_t index = catalog(w)->index;
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         user_admin(w, 1, "pool.set", "cpu", bad[i][0], bad[i][1]);
         assert_null(strstr(w->text, "reply 1 OK"));
         says(w, bad[i][2]);

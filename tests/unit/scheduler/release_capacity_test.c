@@ -5,6 +5,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -118,7 +119,7 @@ static void a_pool_gets_time_to_add_a_machine_for_the_canary(void **state)
     w->spec.scale_max = 1;
     kit_serving(state, 10, 1);
     static const char *const settings[][2] = {{"max", "2"}, {"cpu", "1"}, {"memory", "1Gi"}};
-    for (size_t n = 0; n < sizeof settings / sizeof settings[0]; n++) {
+    for (size_t n = 0; n < countof(settings); n++) {
         user_admin(w, 1, "pool.set", "cpu", settings[n][0], settings[n][1]);
     }
     for (uint32_t s = 0; s < 30; s++) {

@@ -2,6 +2,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -11,7 +12,6 @@
 
 #define FIRST .shifting = true, .first_step = true, .ready = 1, .weight = 100
 #define LAST .shifting = true, .last_step = true, .ready = 1, .weight = 500
-#define COUNT_OF(array) (sizeof(array) / sizeof(array)[0])
 
 /* The results of the canary and the bad ones among them, and the same for the old revision. */
 struct sample {
@@ -59,7 +59,7 @@ static void each_state_of_the_instances_has_its_verdict(void **)
         {{.unready_ms = 900000, .starting = 1}, RELEASE_WAIT_INSTANCE},
         {{.shifting = true, .last_step = true, .step_ms = 500000}, RELEASE_WAIT_INSTANCE},
     };
-    for (size_t k = 0; k < COUNT_OF(rows); k++) {
+    for (size_t k = 0; k < countof(rows); k++) {
         struct release_view v = rows[k].view;
         v.evidence = &(struct release_evidence){};
         v.tests = 1;
@@ -125,7 +125,7 @@ static void each_sample_of_failures_has_its_verdict(void **)
         {{LAST, .old_roots = 200, .step_ms = 1800000}, {0, 0, 200, 0}, RELEASE_BACK_UNTRIED},
         {{LAST, .step_ms = 900000}, {0, 0, 200, 0}, RELEASE_GO_DONE},
     };
-    for (size_t k = 0; k < COUNT_OF(rows); k++) {
+    for (size_t k = 0; k < countof(rows); k++) {
         const struct release_evidence e = evidence_of(rows[k].sample, RELEASE_FAILURE);
         struct release_view v = rows[k].view;
         v.evidence = &e;
@@ -231,7 +231,7 @@ static void the_window_grows_with_normal_results_and_shrinks_with_others(void **
         {{8, 8, 996, 996}, RELEASE_REJECTION, 15},
         {{8, 8, 996, 996}, RELEASE_UNFINISHED, 15},
     };
-    for (size_t k = 0; k < COUNT_OF(rows); k++) {
+    for (size_t k = 0; k < countof(rows); k++) {
         const struct release_evidence e = evidence_of(rows[k].sample, rows[k].bad);
         assert_int_equal(release_rule_window(&e), rows[k].window);
     }
@@ -276,7 +276,7 @@ static void each_wait_is_told_with_its_bound(void **)
          "more results, at most 240 more seconds, because 2 of 50 invocations failed on the "
          "canary revision, and 0 of 450 on the old revision"},
     };
-    for (size_t k = 0; k < COUNT_OF(rows); k++) {
+    for (size_t k = 0; k < countof(rows); k++) {
         const struct release_evidence e = evidence_of(rows[k].sample, RELEASE_FAILURE);
         struct release_view v = rows[k].view;
         v.evidence = &e;
@@ -476,8 +476,8 @@ static void at_most_one_percent_of_equal_revisions_are_rolled_back(void **)
 {
     static const struct mix mixes[] = {
         {1, 0, 0}, {10, 0, 0}, {50, 0, 0}, {200, 0, 0}, {10, 500, 0}};
-    for (size_t p = 0; p < COUNT_OF(plans); p++) {
-        for (size_t k = 0; k < COUNT_OF(mixes); k++) {
+    for (size_t p = 0; p < countof(plans); p++) {
+        for (size_t k = 0; k < countof(mixes); k++) {
             const struct scenario s = scenario_of(plans[p], mixes[k], mixes[k]);
             assert_in_range(releases_play(s, RELEASES).back, 0, RELEASES / 100);
         }
@@ -496,7 +496,7 @@ static void eight_functions_together_are_not_rolled_back_more_often(void **)
 
 static void at_most_five_percent_of_revisions_that_fail_a_tenth_are_promoted(void **)
 {
-    for (size_t p = 0; p < COUNT_OF(plans); p++) {
+    for (size_t p = 0; p < countof(plans); p++) {
         for (uint32_t old = 0; old <= 10; old += 10) {
             const struct scenario s =
                 scenario_of(plans[p], (struct mix){old, 0, 0}, (struct mix){100, 0, 0});
@@ -521,7 +521,7 @@ static void a_clean_release_is_quick(void **)
         {{.gap_ms = 29, .steps = {250}}, 25},
         {{.gap_ms = 1000, .steps = {100, 500}}, 360},
     };
-    for (size_t k = 0; k < COUNT_OF(rows); k++) {
+    for (size_t k = 0; k < countof(rows); k++) {
         const struct summary sum = releases_play(rows[k].s, 100);
         assert_int_equal(sum.back, 0);
         assert_in_range(sum.mean_s, RELEASE_STEP_MIN_S, rows[k].seconds);
@@ -540,8 +540,8 @@ static void a_revision_without_a_good_response_costs_at_most_ten_requests(void *
         {.gap_ms = 100, .steps = {500}, .old = {0, 0, 1000}, .last_ms = {0, 0, 0, 60000}},
         {.gap_ms = 10000, .steps = {100, 500}},
     };
-    for (size_t p = 0; p < COUNT_OF(loads); p++) {
-        for (size_t k = 0; k < COUNT_OF(broken); k++) {
+    for (size_t p = 0; p < countof(loads); p++) {
+        for (size_t k = 0; k < countof(broken); k++) {
             if (broken[k].unfinished > 0 && loads[p].old.unfinished > 0) {
                 continue; /* That is an equal revision. */
             }
@@ -564,7 +564,7 @@ static void long_streams_and_slow_successes_pass_if_both_sides_have_them(void **
         {.old = {50, 0, 900}, .last_ms = {0, 0, 0, 60000}},
         {.old = {50, 200, 0}, .last_ms = {20000, 0, 0, 0}},
     };
-    for (size_t k = 0; k < COUNT_OF(loads); k++) {
+    for (size_t k = 0; k < countof(loads); k++) {
         for (uint32_t gap_ms = 100; gap_ms <= 1000; gap_ms *= 10) {
             struct scenario s = scenario_of(loads[k], loads[k].old, loads[k].old);
             s.gap_ms = gap_ms;

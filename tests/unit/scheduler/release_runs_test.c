@@ -11,6 +11,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
@@ -275,7 +276,7 @@ static void the_status_of_a_response_is_found(void **)
                 {"HTTP/1.1 50", 0},
                 {"HTTP/1.1 5x0", 0},
                 {"", 0}};
-    for (size_t n = 0; n < sizeof rows / sizeof rows[0]; n++) {
+    for (size_t n = 0; n < countof(rows); n++) {
         assert_int_equal(http_head_status(bytes_of(rows[n].text, strlen(rows[n].text))),
                          rows[n].status);
     }

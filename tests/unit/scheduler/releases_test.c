@@ -6,6 +6,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -59,7 +60,7 @@ static void bad_steps_are_refused(void **state)
     struct kit *k = *state;
     const uint32_t *const all[] = {(const uint32_t[]){1000, 0}, (const uint32_t[]){500, 500, 0},
                                    (const uint32_t[]){1, 2, 3, 4, 5, 6, 7, 8, 9, 0}};
-    for (size_t n = 0; n < sizeof all / sizeof all[0]; n++) {
+    for (size_t n = 0; n < countof(all); n++) {
         assert_int_equal(kit_deploy(k, 2, all[n], false).code, STATUS_INVALID);
     }
     assert_null(revision(k, 2));
@@ -86,7 +87,7 @@ static void a_plain_deploy_ends_the_release(void **state)
         unsigned canary, deployed;
         enum release_state state;
     } rows[] = {{2, 1, RELEASE_SUPERSEDED}, {3, 4, RELEASE_SUPERSEDED}, {5, 5, RELEASE_DONE}};
-    for (size_t n = 0; n < sizeof rows / sizeof rows[0]; n++) {
+    for (size_t n = 0; n < countof(rows); n++) {
         kit_release(k, rows[n].canary, false);
         assert_int_equal(kit_deploy(k, rows[n].deployed, NULL, false).code, STATUS_OK);
         assert_int_equal(kit_record(k)->state, rows[n].state);
@@ -261,7 +262,7 @@ static void a_snapshot_and_a_backup_keep_the_release(void **state)
     bad[1].state = RELEASE_SUPERSEDED + 1;
     bad[2].revision = world_revision(9);
     bad[3].figures_count = 1;
-    for (size_t n = 0; n < sizeof bad / sizeof bad[0]; n++) {
+    for (size_t n = 0; n < countof(bad); n++) {
         s.functions[0].release = &bad[n];
         assert_int_equal(catalog_import(&copy, &s, NULL).code, STATUS_CORRUPT);
     }
@@ -281,7 +282,7 @@ static void the_audit_log_has_each_move(void **state)
     const struct buffer *lines = &core_catalog(k->world->core)->audit.segments->lines;
     static const char *const texts[] = {" canary=10%,50% hold=yes", "\"release.step\"",
                                         "\"release.abort\"", "\"release.finish\""};
-    for (size_t n = 0; n < sizeof texts / sizeof texts[0]; n++) {
+    for (size_t n = 0; n < countof(texts); n++) {
         assert_non_null(memmem(lines->data, lines->size, texts[n], strlen(texts[n])));
     }
 }

@@ -4,6 +4,7 @@
  * warns. SKEP_NEW_SEED chooses other runs. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -472,7 +473,7 @@ static void step(struct run *r)
                  {10, settle},           {4, deploy},           {3, lead},
                  {2, roll_back_plainly}, {1, roll_back_by_name}};
     unsigned total = 0;
-    for (size_t k = 0; k < sizeof steps / sizeof steps[0]; k++) {
+    for (size_t k = 0; k < countof(steps); k++) {
         total += steps[k].weight;
     }
     size_t chosen = 0;

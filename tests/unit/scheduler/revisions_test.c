@@ -3,6 +3,7 @@
 #include "common/function/listeners.h"
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -466,7 +467,7 @@ static void crash_loop(struct world *w)
     static const unsigned waits_ms[] = {50, 0, 0, 1000, 2000, 4000, 8000, 16000, 30000, 30000};
     w->spec.scale_min = 1;
     world_deploy(w, "f", 2);
-    for (size_t k = 0; k < sizeof waits_ms / sizeof waits_ms[0]; k++) {
+    for (size_t k = 0; k < countof(waits_ms); k++) {
         assert_int_equal(crash_after(w, 300), waits_ms[k]);
     }
 }

@@ -13,6 +13,8 @@
 #include "scheduler/state/personal_tokens.h"
 #include "scheduler/state/sso.h"
 
+#include <stdcountof.h>
+
 #define CALLER "function.a.caller"
 #define FAMILY "4111111111111111"
 #define DAY_MS (UINT64_C(24) * 3600 * 1000)
@@ -174,7 +176,7 @@ static inline int setup_rights_at(void **state, uint32_t version)
     ALICE_DOES(w, NAMESPACE_PUT, namespace_put, .name = "a", .owner = "olga");
     ALICE_DOES(w, NAMESPACE_PUT, namespace_put, .name = "spare", .owner = "olga");
     ALICE_DOES(w, NAMESPACE_PUT, namespace_put, .name = "vault", .owner = "vera");
-    ALICE_DOES(w, SSO_SET, sso_set, .options = options, .options_count = COUNT(options),
+    ALICE_DOES(w, SSO_SET, sso_set, .options = options, .options_count = countof(options),
                .groups = &(struct pair){"vault-team", "owner@vault", 0}, .groups_count = 1);
     OK(AS(w, "vera", NAMESPACE_SET, namespace_set, "vault", "yes", ""));
     person_open(w, VERA, "vera");
@@ -187,7 +189,7 @@ static inline int setup_rights_at(void **state, uint32_t version)
     OK(AS(w, "vera", DEPLOY, deploy, .spec = &callee, .revision = world_revision(200)));
     w->spec.name = "a/caller";
     w->spec.calls = callees;
-    w->spec.calls_count = COUNT(callees);
+    w->spec.calls_count = countof(callees);
     OK(caller_deploy(w, "olga"));
     user_spawn(w, OLGA, 1, &(struct spawn){.function = "a/caller"});
     world_run(w, 1100);

@@ -2,6 +2,8 @@
  * streams, the tokens of a login, domains, directories and images. */
 #include "tests/unit/scheduler/rights_kit.h"
 
+#include <stdcountof.h>
+
 static void a_function_calls_only_while_its_deployer_may(void **state)
 {
     struct world *w = *state;
@@ -122,8 +124,9 @@ static void a_personal_token_grants_nothing_that_it_lacks(void **state)
     struct world *w = *state;
     struct pair args[] = {
         {"role", "root", 0}, {"in", "cluster", 0}, {"for_ms", "0", 0}, {"reason", "", 0}};
-    const struct message m = {
-        .type = MESSAGE_ADMIN, .request = 7, .admin = {"access.grant", "olga", args, COUNT(args)}};
+    const struct message m = {.type = MESSAGE_ADMIN,
+                              .request = 7,
+                              .admin = {"access.grant", "olga", args, countof(args)}};
     OK(AS(w, "alice", PERSONAL_TOKEN, personal_token, .hash = {{3}}, .family = FAMILY,
           .until_ms = w->now.unix_ms + 5000));
     token_open(w, TOKEN, "alice", (struct digest){{3}});

@@ -1,6 +1,7 @@
 /* What a link to a sandbox allows at the leader, whatever a gateway sends. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -96,7 +97,7 @@ static void a_link_allows_only_http_requests_to_its_port(void **state)
     wrong[2].hold = (struct id128){};
     wrong[3].function = "g";
     wrong[4].stream = STREAM_OFF;
-    for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
+    for (size_t i = 0; i < countof(wrong); i++) {
         assert_int_equal(sent(w, STRANGER, wrong[i]), STATUS_DENIED);
     }
     for (char *at = link_text; *at != '\0'; at++) {
@@ -183,7 +184,7 @@ static void ports_are_distinct_numbers_up_to_a_limit(void **)
 {
     static const char *const wrong[] = {"0", "65536", "080", "80,", ",80", "80,80", "80 ", "-1"};
     struct sandbox_ports ports;
-    for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
+    for (size_t i = 0; i < countof(wrong); i++) {
         assert_int_equal(sandbox_ports_parse(wrong[i], &ports, NULL).code, STATUS_INVALID);
     }
     char list[(SANDBOX_PORTS_MAX + 1) * sizeof "65535,"] = "65535";

@@ -1,6 +1,7 @@
 /* skep function scale, and scaling.buffer. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -236,7 +237,7 @@ static void bad_values_are_refused(void **state)
         {"for", "999ms", "for: must be from 1s to 365d"},
         {"for", "366d", "for: must be from 1s to 365d"},
         {"other", "1", "give min, max or buffer, or reset"}};
-    for (size_t k = 0; k < sizeof cases / sizeof cases[0]; k++) {
+    for (size_t k = 0; k < countof(cases); k++) {
         SCALE(w, ARG(cases[k][0], cases[k][1]));
         said(w, cases[k][2]);
     }

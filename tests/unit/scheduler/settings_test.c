@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -78,7 +79,7 @@ static void another_value_is_refused_with_what_it_takes(void **)
     memset(long_one, 'x', sizeof long_one);
     long_one[HOLD_BYTES_MAX + 1] = '\0';
     const char *const reasons[] = {"two\nlines", "\x1b[1m", "\xff", long_one};
-    for (size_t i = 0; i < sizeof reasons / sizeof reasons[0]; i++) {
+    for (size_t i = 0; i < countof(reasons); i++) {
         refused("work.hold", reasons[i],
                 "work.hold: write a reason: one line of at most 120 bytes");
     }
@@ -108,7 +109,7 @@ static void amounts_are_written_as_every_version_reads_them(void **)
 static void the_policy_of_placement_is_one_of_three(void **)
 {
     static const char *const names[] = {"room", "fgd", "best-fit"};
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         assert_int_equal(setting_check(POLICY_SETTING, names[i], NULL).code, STATUS_OK);
         written_is(POLICY_SETTING, names[i], names[i]);
     }
@@ -133,7 +134,7 @@ static void another_key_is_refused_with_those_that_there_are(void **)
     static const char *const keys[] = {"schedulers.dead_aftr", "tenant.running",
                                        "tenant..running",      "tenant.batch.",
                                        "tenant.A B.running",   "batch.running"};
-    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
+    for (size_t i = 0; i < countof(keys); i++) {
         char why[512];
         (void)snprintf(why, sizeof why,
                        "no setting is named \"%s\"; there are access.review_every, audit.*, "

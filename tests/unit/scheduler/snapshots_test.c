@@ -2,6 +2,7 @@
  * operators do with them. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -25,7 +26,7 @@ static struct snapshot_report report(const char *function, unsigned revision,
                                     .state = snapshot_state,
                                     .why = why,
                                     .key = key,
-                                    .key_count = sizeof key / sizeof key[0],
+                                    .key_count = countof(key),
                                     .memory_bytes = 4096,
                                     .stored_bytes = 1024,
                                     .uses = 3};

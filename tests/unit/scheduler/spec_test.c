@@ -1,6 +1,7 @@
 /* The validator as the leader calls it. `expect` holds for new and for stored revisions alike. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -42,12 +43,12 @@ static struct function_spec good(void)
 static int fill(void **)
 {
     memset(long_text, 'x', sizeof long_text - 1);
-    for (size_t i = 0; i < sizeof many_pairs / sizeof many_pairs[0]; i++) {
+    for (size_t i = 0; i < countof(many_pairs); i++) {
         static char keys[STORED_ENV_MAX + 1][8];
         (void)snprintf(keys[i], sizeof keys[i], "k%u", (unsigned)i);
         many_pairs[i] = (struct pair){.key = keys[i], .value = "value"};
     }
-    for (size_t i = 0; i < sizeof many_texts / sizeof many_texts[0]; i++) {
+    for (size_t i = 0; i < countof(many_texts); i++) {
         many_texts[i].text = "arg";
     }
     return 0;

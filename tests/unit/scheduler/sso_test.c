@@ -5,6 +5,8 @@
 #include "scheduler/state/sso.h"
 #include "tests/unit/scheduler/access_commands.h"
 
+#include <stdcountof.h>
+
 #define FAMILY "4111111111111111"
 #define OTHER_FAMILY "4222222222222222"
 #define TAIL "3333333333333333"
@@ -124,7 +126,7 @@ static void an_account_takes_no_name_of_another(void **)
     IS(OK, join("t1", "carl"));
     IS(OK, login("bob", "1", "sre"));
     static const char *const taken[] = {"alice", "sam", "carl", "bob", "group.sre", "group.new"};
-    for (size_t i = 0; i < sizeof taken / sizeof taken[0]; i++) {
+    for (size_t i = 0; i < countof(taken); i++) {
         IS(DENIED, login(taken[i], "2", "sre"));
     }
     IS(INVALID, login("token.ci", "2", "sre"));
@@ -217,7 +219,7 @@ static void a_bad_option_changes_nothing(void **)
                                           {"ca", "text"},
                                           {"color", "red"}};
     const uint64_t before = sso_digest(0, &catalog.access);
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         IS(INVALID, set("alice", rows[i][0], rows[i][1]));
     }
     IS(DENIED, set("sam", "client", "other"));

@@ -4,6 +4,8 @@
 #include "scheduler/core/model/usage_accounts.h"
 #include "scheduler/core/query/query_internal.h"
 
+#include <stdcountof.h>
+
 enum { AGENT = 101, MIB = 1 << 20, BIG_BYTES = 256 * MIB };
 #define DECEMBER_2023_MS UINT64_C(1701388800000)
 
@@ -465,7 +467,7 @@ static void a_bad_question_names_its_field(void **state)
 {
     struct world *w = *state;
     static const char *const months[] = {"2023-12", "2022-09", "2023-1", "2023-11-01", "last"};
-    for (size_t k = 0; k < COUNT(months); k++) {
+    for (size_t k = 0; k < countof(months); k++) {
         assert_int_equal(ASK(w, "usage", .month = months[k]), -1);
         assert_non_null(strstr(w->text, "is not a month from 2022-10 to 2023-11"));
     }

@@ -1,6 +1,7 @@
 /* Gateways as members, and what the leader posts to the alert webhook and the heartbeat URL. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -379,7 +380,7 @@ static void a_storm_crowds_out_neither_the_cluster_nor_another_team(void **state
         {.kind = ALERT_NAMESPACE_FULL, .object = "shop", .command = ""},
         {.kind = ALERT_NODE_LOST, .object = "n1", .command = ""},
         {.kind = ALERT_NODE_LOST, .object = "n2", .command = ""}};
-    for (size_t i = 0; i < sizeof late / sizeof late[0]; i++) {
+    for (size_t i = 0; i < countof(late); i++) {
         alert_raise(w->core, w->now, &late[i], "text");
     }
     alert_queue_follow(&q, &w->core->alerts, w->now);
@@ -484,7 +485,7 @@ static void a_bad_url_is_refused_without_being_repeated(void **state)
                                       "https://example/\n"};
     struct world *w = *state;
     char url[WEBHOOK_URL_BYTES_MAX + 2] = "https://";
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         admin(w, "webhook.set", "alerts", "url", bad[i], "71 INVALID");
     }
     admin(w, "webhook.set", URL, "url", URL, "71 INVALID");

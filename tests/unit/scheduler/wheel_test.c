@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -37,7 +38,7 @@ static void an_entry_is_never_seen_early_and_at_most_a_slot_late(void **)
                                   ROUND_US,
                                   ROUND_US + 5,
                                   3 * (uint64_t)ROUND_US + 77};
-    for (size_t i = 0; i < sizeof deadlines / sizeof deadlines[0]; i++) {
+    for (size_t i = 0; i < countof(deadlines); i++) {
         wheel_init(&wheel, 0);
         struct wheel_entry e = {};
         wheel_add(&wheel, &e, deadlines[i]);

@@ -1,6 +1,7 @@
 /* What is sealed as a whole: snapshots, payload files, wrapped keys and the files they are in. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -504,7 +505,7 @@ static void what_is_not_a_key_file_is_refused(void **)
     };
     char from[PATH_MAX];
     (void)snprintf(from, sizeof from, "file:%s", file);
-    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+    for (size_t i = 0; i < countof(texts); i++) {
         struct cluster_key *c = NULL;
         struct errmsg msg = {.text = ""};
         put_file(file, texts[i], strlen(texts[i]));
@@ -540,10 +541,10 @@ static void only_the_three_forms_are_taken(void **)
         "",          "/etc/k",      "file:k",         "file:",
         "FILE:/etc", "credential:", "credential:a/b", "credential:.."};
     struct errmsg msg = {.text = ""};
-    for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {
+    for (size_t i = 0; i < countof(good); i++) {
         assert_true(status_is_ok(cluster_key_check(good[i], &msg)));
     }
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         assert_int_equal(cluster_key_check(bad[i], &msg).code, STATUS_INVALID);
     }
 }

@@ -5,6 +5,7 @@
 
 #include <errno.h>
 #include <malloc.h>
+#include <stdcountof.h>
 #include <sys/wait.h>
 
 enum { STEPS_MAX = 200, ENDED = 0, KILLED = 7 };
@@ -118,7 +119,7 @@ static const struct scene {
     {quarantine_b, 16 * KIT_MIB, false},
     {evict_b, 20 * 4096, false},
 };
-enum { SCENES_COUNT = sizeof scenes / sizeof scenes[0] };
+enum { SCENES_COUNT = countof(scenes) };
 
 static bool b_is(struct kit *k, int memory)
 {

@@ -1,6 +1,7 @@
 /* Which credentials of a thread prevent a snapshot. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -35,7 +36,7 @@ static void each_change_is_named(void **)
         {"CapInh:\t1\n" ROOT, "0 0", "capabilities"},
         {"CapPrm:\tfb\n" USER, "33 0 4 7", "capabilities"},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < countof(cases); i++) {
         const char *what = credentials_changed(cases[i][0], cases[i][1], ids);
         assert_string_equal(what != NULL ? what : "nothing", cases[i][2]);
     }

@@ -2,6 +2,8 @@
  * file, and never other content. */
 #include "tests/unit/snapshot/kit.h"
 
+#include <stdcountof.h>
+
 enum { FILE_BYTES_MAX = 4 << 20 };
 
 struct file {
@@ -68,7 +70,7 @@ static void damage_all(struct kit *k, const struct digest *name, struct file *f)
             assert_memory_equal(msg.text, f->path, strlen(f->path));
         }
         static const size_t cuts[] = {0, 1, 4, 30, 100};
-        for (size_t i = 0; i < sizeof cuts / sizeof cuts[0]; i++) {
+        for (size_t i = 0; i < countof(cuts); i++) {
             file_write(f, f->data, cuts[i]);
             expect_refused(k, name, STATUS_CORRUPT, f->path);
             file_write(f, f->data, f->size - 1 - cuts[i]);
@@ -244,10 +246,10 @@ static void the_disk_tells_nothing(void **state)
     int memory = noise(1);
     assert_int_equal(pwrite(memory, content, sizeof content, 100), (ssize_t)sizeof content);
     (void)kit_put_all(k, "revision-x", memory);
-    for (size_t i = 0; i < sizeof suffixes / sizeof suffixes[0]; i++) {
+    for (size_t i = 0; i < countof(suffixes); i++) {
         kit_file(k, suffixes[i], NULL, f.path);
         file_read(&f);
-        for (size_t n = 0; n < sizeof words / sizeof words[0]; n++) {
+        for (size_t n = 0; n < countof(words); n++) {
             assert_null(memmem(f.data, f.size, words[n], strlen(words[n])));
         }
     }

@@ -3,6 +3,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
@@ -106,7 +107,7 @@ static void other_texts_are_refused(void **)
     struct snapshot_key out = some;
     struct buffer json = {};
     struct errmsg msg = {""};
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+    for (size_t i = 0; i < countof(rows); i++) {
         struct bytes from = bytes_of(rows[i].json, strlen(rows[i].json));
         assert_int_equal(snapshot_key_decode(from, &out, &msg).code, STATUS_INVALID);
         assert_memory_equal(msg.text, rows[i].text, strlen(rows[i].text));

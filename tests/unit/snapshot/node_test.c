@@ -3,6 +3,8 @@
 #include "common/architecture.h"
 #include "tests/unit/config/folder.h"
 
+#include <stdcountof.h>
+
 enum { PACKAGED_S = 1700000000 };
 
 /* A root with one library, as a package of that size brings it, whenever it was installed. */
@@ -14,7 +16,7 @@ static void root_put(const struct folder *f, const char *root, size_t size, time
     char name[PATH_BYTES];
     char path[PATH_BYTES];
     const struct timespec times[] = {{.tv_sec = packaged_s}, {.tv_sec = packaged_s}};
-    for (size_t i = 0; i < sizeof folders / sizeof folders[0]; i++) {
+    for (size_t i = 0; i < countof(folders); i++) {
         (void)snprintf(name, sizeof name, "%s%s", root, folders[i]);
         folder_put(f, name);
     }

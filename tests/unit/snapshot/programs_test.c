@@ -3,6 +3,7 @@
 #include "common/mem.h"
 #include "tests/unit/config/folder.h"
 
+#include <stdcountof.h>
 #include <time.h>
 
 enum { PACKAGED_S = 1700000000 };
@@ -93,7 +94,7 @@ static void files_that_a_process_keeps_count(void **)
         "usr/lib/" LIBRARIES "/ossl-modules/legacy.so",
         SITE "/pippkg/core.py",
     };
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+    for (size_t i = 0; i < countof(names); i++) {
         expect_counts(names[i], "1.0-1", "1.0-2");
     }
 }

@@ -1,6 +1,7 @@
 /* The format of a frozen process's state: what is damaged is refused before anybody acts on it. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -48,7 +49,7 @@ static void a_working_set_can_be_set_and_changed(void **)
         {{0, 2}, {4, 1}}, {{1, last}}, {{0, 1}, {1, 1}}, {{last, 2}}};
     struct buffer b = sample_state();
     struct errmsg msg = {""};
-    for (size_t i = 0; i < sizeof sets / sizeof sets[0]; i++) {
+    for (size_t i = 0; i < countof(sets); i++) {
         size_t count = sets[i][1].count != 0 ? 2 : 1;
         struct buffer more = {};
         assert_true(status_is_ok(

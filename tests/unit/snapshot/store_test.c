@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdatomic.h>
+#include <stdcountof.h>
 #include <sys/mman.h>
 
 /* 8 MiB, mostly hole: a chunk of noise, a page, zeros that are written, a last page that ends in
@@ -242,7 +243,7 @@ static void a_working_set_comes_with_its_snapshot(void **state)
     struct snapshot_content c = SNAPSHOT_CONTENT_NONE;
     struct digest name = kit_put_all(k, "a", noise(1, 1));
     assert_true(status_is_ok(snapshot_store_set_ranges(k->store, &name, set, 3, &msg)));
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+    for (size_t i = 0; i < countof(bad); i++) {
         assert_int_equal(snapshot_store_set_ranges(k->store, &name, bad[i], 2, &msg).code,
                          STATUS_INVALID);
     }
