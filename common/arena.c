@@ -4,6 +4,7 @@
 #include "common/mem.h"
 
 #include <stdalign.h>
+#include <stdckdint.h>
 #include <stdint.h>
 #include <string.h>
 
@@ -59,7 +60,7 @@ void *arena_alloc(struct arena *a, size_t bytes)
 void *arena_zalloc(struct arena *a, size_t count, size_t bytes)
 {
     size_t total;
-    if (__builtin_mul_overflow(count, bytes, &total)) {
+    if (ckd_mul(&total, count, bytes)) {
         return NULL;
     }
     void *p = arena_alloc(a, total);

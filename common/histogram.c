@@ -2,6 +2,8 @@
 
 #include "common/check.h"
 
+#include <stdckdint.h>
+
 size_t histogram_bucket(uint64_t value)
 {
     if (value < 2 * HISTOGRAM_SUBS) {
@@ -34,7 +36,7 @@ void histogram_record(struct histogram *h, uint64_t value)
 static uint64_t add_capped(uint64_t a, uint64_t b)
 {
     uint64_t sum;
-    return __builtin_add_overflow(a, b, &sum) ? UINT64_MAX : sum;
+    return ckd_add(&sum, a, b) ? UINT64_MAX : sum;
 }
 
 void histogram_record_many(struct histogram *h, uint64_t value, uint64_t times)
@@ -51,7 +53,7 @@ void histogram_record_many(struct histogram *h, uint64_t value, uint64_t times)
     h->counts[histogram_bucket(value)] += times;
     h->count += times;
     uint64_t product;
-    if (__builtin_mul_overflow(value, times, &product)) {
+    if (ckd_mul(&product, value, times)) {
         product = UINT64_MAX;
     }
     h->sum = add_capped(h->sum, product);

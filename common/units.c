@@ -4,6 +4,7 @@
 #include "common/utf8.h"
 
 #include <inttypes.h>
+#include <stdckdint.h>
 #include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
@@ -167,8 +168,7 @@ static void skip_blanks(struct reader *r)
 /* number * 10 + the digit; false when that does not fit. */
 static bool digit_put(uint64_t *number, char digit)
 {
-    return !__builtin_mul_overflow(*number, 10, number) &&
-           !__builtin_add_overflow(*number, (uint64_t)(digit - '0'), number);
+    return !ckd_mul(number, *number, 10) && !ckd_add(number, *number, (uint64_t)(digit - '0'));
 }
 
 /* Digits in groups, as 1_000, and a fraction of number / *scale. LIMIT: too large; INVALID. */
@@ -241,8 +241,7 @@ static enum status_code take_part(struct reader *r, uint64_t *last, uint64_t *va
     }
     uint64_t below = fraction * s->factor; /* decimals_max leaves room for every factor */
     bool exact = below % scale == 0;
-    if (__builtin_mul_overflow(whole, s->factor, value) ||
-        __builtin_add_overflow(*value, below / scale, value)) {
+    if (ckd_mul(value, whole, s->factor) || ckd_add(value, *value, below / scale)) {
         return STATUS_LIMIT;
     }
     *last = s->factor;
@@ -259,7 +258,7 @@ static enum status_code take_amount(struct reader *r, uint64_t *value)
     while (code == STATUS_OK && r->at < r->end && r->unit == UNIT_DURATION) {
         uint64_t more;
         code = take_part(r, &last, &more);
-        if (code == STATUS_OK && __builtin_add_overflow(*value, more, value)) {
+        if (code == STATUS_OK && ckd_add(value, *value, more)) {
             code = STATUS_LIMIT;
         }
     }
@@ -293,7 +292,7 @@ static enum status_code take_period(struct reader *r, uint64_t *value)
     if (period_ms % 1000 == 0) {
         period_ms /= 1000;
         scaled = *value;
-    } else if (__builtin_mul_overflow(*value, 1000, &scaled)) {
+    } else if (ckd_mul(&scaled, *value, 1000)) {
         return STATUS_LIMIT;
     }
     *value = scaled / period_ms + (scaled % period_ms >= period_ms - scaled % period_ms);
@@ -376,8 +375,7 @@ static void rate_format(uint64_t value, char out[UNIT_STRING_BYTES])
     static const struct suffix periods[] = {{"/s", 1}, {"/m", 60}, {"/h", 3600}, {"/d", 86400}};
     for (size_t i = 0; i < countof(periods); i++) {
         uint64_t scaled, back;
-        if (__builtin_mul_overflow(value, periods[i].factor, &scaled) ||
-            scaled > UINT64_MAX - NANO) {
+        if (ckd_mul(&scaled, value, periods[i].factor) || scaled > UINT64_MAX - NANO) {
             break;
         }
         uint64_t count = (scaled + NANO / 2) / NANO;

@@ -4,6 +4,7 @@
 #include "common/mem.h"
 #include "common/share.h"
 
+#include <stdckdint.h>
 #include <string.h>
 
 /* ---- Months and amounts ---- */
@@ -45,7 +46,7 @@ uint64_t ledger_month_overlap_ms(uint32_t month, uint64_t from_ms, uint64_t unti
 void ledger_amounts_add(struct ledger_amounts *sum, const struct ledger_amounts *more)
 {
     for (unsigned v = 0; v < LEDGER_VALUES; v++) {
-        if (__builtin_add_overflow(sum->values[v], more->values[v], &sum->values[v])) {
+        if (ckd_add(&sum->values[v], sum->values[v], more->values[v])) {
             sum->values[v] = UINT64_MAX;
         }
     }

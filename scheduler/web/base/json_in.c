@@ -4,6 +4,7 @@
 #include "common/text_file.h"
 #include "scheduler/web/base/json_out.h"
 
+#include <stdckdint.h>
 #include <stdcountof.h>
 #include <string.h>
 
@@ -56,8 +57,7 @@ static size_t digits_skip(struct parser *p)
 /* False beyond 64 bits. */
 static bool digit_append(uint64_t *number, unsigned digit)
 {
-    return !__builtin_mul_overflow(*number, 10U, number) &&
-           !__builtin_add_overflow(*number, digit, number);
+    return !ckd_mul(number, *number, 10U) && !ckd_add(number, *number, digit);
 }
 
 /* Behind the 'e'. An exponent stops growing where no text has that many digits. */
