@@ -18,7 +18,7 @@
 
 /* FNV-1a (www.isthe.com/chongo/tech/comp/fnv), going on from h; a first one starts from
  * HASH_FNV1A. */
-#define HASH_FNV1A UINT64_C(0xcbf29ce484222325)
+constexpr uint64_t HASH_FNV1A = 0xcbf29ce484222325;
 static inline uint64_t hash_fnv1a(uint64_t h, const void *data, size_t size)
 {
     const uint8_t *p = data;

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <time.h>
 
-#define DATES_FROM_MS UINT64_C(1000000000000) /* in 2001; no duration is as long */
+constexpr uint64_t DATES_FROM_MS = 1000000000000; /* in 2001; no duration is as long */
 
 /* One digit behind the point, unless it is 0 or the amount is 100 or more. */
 static void put_amount(double amount, const char *unit, char out[READABLE_BYTES])

@@ -6,7 +6,7 @@
 
 #include "proto/message.h"
 
-#define FAREWELL_REQUEST (UINT64_MAX - 1)
+constexpr uint64_t FAREWELL_REQUEST = UINT64_MAX - 1;
 
 static inline struct message farewell_make(const char *leader)
 {

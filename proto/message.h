@@ -212,7 +212,7 @@ enum {
     SCHEDULES_MAX = 16, /* of a function */
 };
 /* The check_index of a deploy that may only make a new function. */
-#define CHECK_INDEX_NEW UINT64_MAX
+constexpr uint64_t CHECK_INDEX_NEW = UINT64_MAX;
 
 struct arena;
 /* A deep copy in the arena. NOMEM; *out is unchanged then. */

@@ -11,7 +11,7 @@
 #include <string.h>
 
 /* Their request numbers have this bit, so that they meet no other number of the agent. */
-#define NESTED_REQUEST (UINT64_C(1) << 61)
+constexpr uint64_t NESTED_REQUEST = UINT64_C(1) << 61;
 
 enum {
     NESTED_DEPTH_MAX = 8, /* ancestors of an invocation */

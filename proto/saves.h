@@ -19,6 +19,6 @@ enum {
     SAVE_ABANDONED_MS = 60 * 1000, /* without a request, a save is canceled */
     SAVE_STACK_MAX = 32,           /* images in a root; a save merges layers to stay within it */
 };
-#define SAVE_FOR_MS_MAX (UINT64_C(365) * 24 * 3600 * 1000)
+constexpr uint64_t SAVE_FOR_MS_MAX = UINT64_C(365) * 24 * 3600 * 1000;
 
 #endif

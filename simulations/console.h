@@ -7,7 +7,7 @@
 
 #include "simulations/schedulers.h"
 
-#define CONSOLE_FIRST_PEER (UINT64_C(1) << 62) /* above the handles of the network */
+constexpr uint64_t CONSOLE_FIRST_PEER = UINT64_C(1) << 62; /* above the handles of the network */
 
 enum { CONSOLE_ARGS_MAX = 16 };
 

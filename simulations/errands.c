@@ -10,7 +10,7 @@
 #include <string.h>
 
 /* The payload's first word; calls have their number there. */
-#define ERRAND_MARK (UINT64_C(1) << 63)
+constexpr uint64_t ERRAND_MARK = UINT64_C(1) << 63;
 enum {
     OUTPUT_WORDS = 3,
     LAST_PART_BYTES_MIN = 32,

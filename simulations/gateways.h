@@ -10,7 +10,7 @@
 enum { GATEWAYS = 3 };
 
 /* Set in the handle of the token's session, which shares the connection of its gateway. */
-#define GATEWAY_SESSION (UINT64_C(1) << 61)
+constexpr uint64_t GATEWAY_SESSION = UINT64_C(1) << 61;
 
 /* NULL without the feature. */
 struct gateways *gateways_new(struct world *w);

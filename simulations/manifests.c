@@ -16,7 +16,7 @@ enum {
     RESULT_MS = 1000, /* for a failure to reach the leader, and for its move to be committed */
 };
 
-#define ALL_VERSIONS UINT32_MAX
+constexpr uint32_t ALL_VERSIONS = UINT32_MAX;
 
 struct version {
     uint32_t of[SERVICES_MAX]; /* the version of each function (functions.h) */

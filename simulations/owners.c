@@ -22,7 +22,7 @@ struct owners {
     uint64_t requests;
 };
 
-#define LETTER_MARK UINT64_C(0x72657474656c2061)
+constexpr uint64_t LETTER_MARK = 0x72657474656c2061;
 
 /* The payload of an owner's call. */
 struct letter {

@@ -4,7 +4,7 @@
 #include "simulations/stores.h"
 
 enum { FOUNDERS = 3, REPLACED = 10, FULL_DISKS = 3, HANDOVER_PAUSE_MS = 3000 };
-#define DISK_BYTES (UINT64_C(64) << 30)
+constexpr uint64_t DISK_BYTES = UINT64_C(64) << 30;
 
 /* ---- The plan ---- */
 

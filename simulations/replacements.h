@@ -11,7 +11,7 @@
 
 #include "simulations/schedulers.h"
 
-#define REPLACEMENTS_FREE_BYTES_MIN (UINT64_C(192) << 20)
+constexpr uint64_t REPLACEMENTS_FREE_BYTES_MIN = UINT64_C(192) << 20;
 
 void replacements_plan(struct world *w);
 /* Sends the scheduler's report. A leader with a full disk hands over. */

@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define ROUNDING 5.0 /* The leader's shares are whole numbers. */
+constexpr double ROUNDING = 5.0; /* The leader's shares are whole numbers. */
 
 /* ---- Life ---- */
 

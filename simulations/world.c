@@ -5,7 +5,7 @@
 #include <string.h>
 
 enum { HEAP_FIRST = 1024, EVENTS_MAX = 50 * 1000 * 1000 };
-#define UNIX_BASE_MS UINT64_C(1700000000000)
+constexpr uint64_t UNIX_BASE_MS = 1700000000000;
 
 /* ---- Time and events ---- */
 
@@ -105,7 +105,7 @@ void world_run(struct world *w)
 
 /* ---- Randomness: SplitMix64 (Steele, Lea, Flood, OOPSLA 2014) ---- */
 
-#define GAMMA UINT64_C(0x9e3779b97f4a7c15)
+constexpr uint64_t GAMMA = 0x9e3779b97f4a7c15;
 
 static uint64_t mix(uint64_t z)
 {

@@ -27,9 +27,9 @@ enum {
     TRACE_LINE_BYTES_MAX = 400,
 };
 
-#define SECOND_US UINT64_C(1000000)
-#define MS_US UINT64_C(1000)
-#define NEVER_US UINT64_MAX
+constexpr uint64_t SECOND_US = 1000000;
+constexpr uint64_t MS_US = 1000;
+constexpr uint64_t NEVER_US = UINT64_MAX;
 
 struct world;
 struct network;

@@ -33,7 +33,7 @@ enum {
 };
 
 /* This bit is set in the tickets of code, and in no ticket of an image. */
-#define CODE_STORE_TICKET (UINT64_C(1) << 63)
+constexpr uint64_t CODE_STORE_TICKET = UINT64_C(1) << 63;
 
 struct code_store;
 

@@ -13,7 +13,7 @@
 #include <stdint.h>
 
 #define MKFS_PROGRAM "/sbin/mkfs.ext4"
-#define LOOP_FS_BYTES_MAX (UINT64_C(8) << 40) /* A file on ext4 has less than 16 TiB. */
+constexpr uint64_t LOOP_FS_BYTES_MAX = UINT64_C(8) << 40; /* A file on ext4 has less than 16 TiB. */
 
 /* meta_bg, and no sparse_super2, so that the filesystem can grow while it is mounted. */
 #define LOOP_FS_FEATURES                                                                           \

@@ -18,7 +18,7 @@
 enum { OLD_HEADER_BYTES = 16, OLD_ENTRY_BYTES = 12, FLAG_LITTLE_ENDIAN = 2 };
 
 /* Such an entry is a variant for newer processors. It refers to a table that is not copied. */
-#define CAPABILITY_IN_EXTENSION (UINT64_C(1) << 62)
+constexpr uint64_t CAPABILITY_IN_EXTENSION = UINT64_C(1) << 62;
 
 struct header {
     char magic[sizeof MAGIC - 1];

@@ -13,11 +13,12 @@
 
 /* These are limits, not reservations. A CUDA context takes some hundred MiB of host memory. */
 #ifdef __SANITIZE_ADDRESS__
-#define MEMORY_BYTES (UINT64_C(32) << 40) /* Without a cgroup, the shadow memory counts too. */
+/* Without a cgroup, the shadow memory counts too. */
+constexpr uint64_t MEMORY_BYTES = UINT64_C(32) << 40;
 #else
-#define MEMORY_BYTES (UINT64_C(256) << 20)
+constexpr uint64_t MEMORY_BYTES = UINT64_C(256) << 20;
 #endif
-#define GPU_MEMORY_BYTES (UINT64_C(2) << 30)
+constexpr uint64_t GPU_MEMORY_BYTES = UINT64_C(2) << 30;
 enum { CPU_MILLIS = 1000, GPU_PROCESSES_MAX = 512 };
 
 static struct id128 fresh_id(void)

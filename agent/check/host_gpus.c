@@ -14,7 +14,7 @@
 #include <string.h>
 
 /* In a container, NVML may not list the processes of other containers, but shows their memory. */
-#define IN_USE_BYTES (UINT64_C(1) << 30)
+constexpr uint64_t IN_USE_BYTES = UINT64_C(1) << 30;
 /* The driver may list a check's own process for a moment after its exit. */
 enum { SETTLE_US = 3 * 1000 * 1000, LABEL_BYTES = 4 * GPUS_MAX };
 

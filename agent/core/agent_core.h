@@ -67,7 +67,7 @@ enum {
 
 /* Requests of heartbeats have this bit, so that they never meet the numbers that the edge gives
  * to its own requests. */
-#define AGENT_HEARTBEAT_REQUEST (UINT64_C(1) << 63)
+constexpr uint64_t AGENT_HEARTBEAT_REQUEST = UINT64_C(1) << 63;
 
 struct agent_core;
 

@@ -24,7 +24,7 @@
 #include <utlist.h>
 
 #define HASH_IN(element) ((element)->hh.tbl != NULL)
-#define NEVER_US UINT64_MAX
+constexpr uint64_t NEVER_US = UINT64_MAX;
 
 struct core_peer {
     uint64_t handle;

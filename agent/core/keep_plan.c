@@ -1,6 +1,6 @@
 #include "agent/core/keep_plan.h"
 
-#define AHEAD_MS_MAX (UINT64_C(366) * 24 * 3600 * 1000)
+constexpr uint64_t AHEAD_MS_MAX = UINT64_C(366) * 24 * 3600 * 1000;
 
 static uint64_t time_in(uint64_t ms, uint64_t now_ms)
 {

@@ -24,7 +24,7 @@ enum {
     INODES_MIN = 64, /* A disk with fewer free inodes has no usable space. */
 };
 
-#define MARGIN_BYTES_MAX (UINT64_C(5) << 30)
+constexpr uint64_t MARGIN_BYTES_MAX = UINT64_C(5) << 30;
 
 static const struct kind_row {
     const char *noun, *cap;

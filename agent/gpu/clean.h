@@ -14,7 +14,7 @@
 
 /* A free device may use so much more than its baseline: drivers and monitoring programs take and
  * give memory. */
-#define CLEAN_TOLERANCE_BYTES (UINT64_C(64) << 20)
+constexpr uint64_t CLEAN_TOLERANCE_BYTES = UINT64_C(64) << 20;
 
 struct clean_device {
     char uuid[GPU_TEXT_BYTES];

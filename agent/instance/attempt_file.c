@@ -11,8 +11,8 @@
 #include <sys/stat.h>
 
 /* The second kind has the slots' terms behind them. */
-#define ATTEMPT_FILE_MAGIC_1 UINT32_C(0x736b6966)
-#define ATTEMPT_FILE_MAGIC UINT32_C(0x736b6967)
+constexpr uint32_t ATTEMPT_FILE_MAGIC_1 = 0x736b6966;
+constexpr uint32_t ATTEMPT_FILE_MAGIC = 0x736b6967;
 enum { SLOT_BITS = 16 };
 /* The runner's features are the top byte of the generation, which no token contains. So agents that
  * know no features can still adopt the file. */

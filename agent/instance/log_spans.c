@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define MAGIC UINT64_C(0x316e617073706b73)
+constexpr uint64_t MAGIC = 0x316e617073706b73;
 enum { GROWTH = 256, SPANS_READ = 512 };
 
 struct log_spans_head {

@@ -5,8 +5,8 @@
 #include "common/pki/pki.h"
 
 /* The certificates never expire in practice, since a memory snapshot can keep them. */
-#define VALID_FROM_S INT64_C(1577836800) /* 2020-01-01 */
-#define VALID_S (INT64_C(99) * 365 * 86400)
+constexpr int64_t VALID_FROM_S = 1577836800; /* 2020-01-01 */
+constexpr int64_t VALID_S = INT64_C(99) * 365 * 86400;
 
 static struct status sign(struct loopback_tls *t, const char *ca_key, const char *hosts,
                           struct errmsg *msg)

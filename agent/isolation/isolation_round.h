@@ -32,9 +32,9 @@ enum {
     ISOLATION_GVISOR_CPU_MILLIS = 1000, /* gVisor's own start takes most of it */
     ISOLATION_ROUND_PROCESSES_MAX = 16,
 };
-#define ISOLATION_ROUND_MEMORY_BYTES (UINT64_C(32) << 20)
+constexpr uint64_t ISOLATION_ROUND_MEMORY_BYTES = UINT64_C(32) << 20;
 /* The machine must have so much memory left for a round. */
-#define ISOLATION_ROUND_MEMORY_LEFT_BYTES (UINT64_C(128) << 20)
+constexpr uint64_t ISOLATION_ROUND_MEMORY_LEFT_BYTES = UINT64_C(128) << 20;
 
 struct isolation_round;
 

@@ -8,7 +8,7 @@
 #include "agent/link/uplink.h"
 
 /* Set in the handle of a gateway, and in no scheduler's. */
-#define GATEWAY_HANDLE (UINT64_C(1) << 62)
+constexpr uint64_t GATEWAY_HANDLE = UINT64_C(1) << 62;
 
 struct gateway_links;
 

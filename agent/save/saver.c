@@ -12,7 +12,7 @@
 #include <string.h>
 #include <utlist.h>
 
-#define REQUEST_MARK UINT64_C(0x53415645) /* the upper half of the saver's request numbers */
+constexpr uint64_t REQUEST_MARK = 0x53415645; /* the upper half of the saver's request numbers */
 
 enum {
     /* The first try reserves this much. Larger files make it measure them for the next. */

@@ -13,7 +13,7 @@
 #include <sys/wait.h>
 
 #define SCHEDULER_DATA "/var/lib/skep/scheduler"
-#define SHORT_BYTES_MAX (UINT64_C(4) << 30)
+constexpr uint64_t SHORT_BYTES_MAX = UINT64_C(4) << 30;
 
 enum {
     SHORT_FRACTION = 20,

@@ -26,7 +26,7 @@ enum {
     SNAPSHOT_TRY_MARGIN_MS = RESTORE_TRIAL_MS_MIN + 10 * 1000,
 };
 
-#define SNAPSHOT_PROGRAM_BYTES_MAX (UINT64_C(1) << 30)
+constexpr uint64_t SNAPSHOT_PROGRAM_BYTES_MAX = UINT64_C(1) << 30;
 
 struct snapshot_maker;
 

@@ -25,7 +25,7 @@ enum {
     STANDBY_PLANNED_LOOK_MS = 500,
     STANDBY_PLAN_WAIT_MS = 24 * 3600 * 1000,
 };
-#define STANDBY_MEMORY_LEFT_BYTES (UINT64_C(256) << 20)
+constexpr uint64_t STANDBY_MEMORY_LEFT_BYTES = UINT64_C(256) << 20;
 
 struct standbys;
 

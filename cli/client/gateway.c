@@ -28,7 +28,7 @@ enum {
     ABANDON_TICKS = 30 * 1000 / TICK_MS,
 };
 
-#define REQUEST_PROBE UINT64_MAX
+constexpr uint64_t REQUEST_PROBE = UINT64_MAX;
 
 /* The requests of one post. */
 struct batch {

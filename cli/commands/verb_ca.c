@@ -13,7 +13,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#define DAY_S (INT64_C(24) * 3600)
+constexpr int64_t DAY_S = INT64_C(24) * 3600;
 enum { CA_VALID_DAYS = 3650, ISSUE_VALID_DAYS = 7 };
 
 static struct status join_path(const char *folder, const char *file, char *out, size_t out_size,

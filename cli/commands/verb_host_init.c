@@ -22,7 +22,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#define DAY_S (INT64_C(24) * 3600)
+constexpr int64_t DAY_S = INT64_C(24) * 3600;
 enum { CA_VALID_DAYS = 3650, ROOT_VALID_S = 3600 };
 
 static const struct host_role *const scheduler = &host_roles[HOST_SCHEDULER];

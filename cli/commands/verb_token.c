@@ -9,9 +9,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define TOKEN_FOR_MS_DEFAULT (UINT64_C(720) * 3600 * 1000)
-#define PERSONAL_FOR_MS_DEFAULT (UINT64_C(8) * 3600 * 1000)
-#define TOKEN_OVERLAP_MS_DEFAULT (UINT64_C(3600) * 1000)
+constexpr uint64_t TOKEN_FOR_MS_DEFAULT = UINT64_C(720) * 3600 * 1000;
+constexpr uint64_t PERSONAL_FOR_MS_DEFAULT = UINT64_C(8) * 3600 * 1000;
+constexpr uint64_t TOKEN_OVERLAP_MS_DEFAULT = UINT64_C(3600) * 1000;
 
 /* Clients run in any folder, so the file holds a whole path. */
 static struct status ca_take(const char *given, struct web_file *f, struct errmsg *msg)

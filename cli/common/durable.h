@@ -11,7 +11,8 @@ enum {
     IDS_MAX = 1000000,       /* read from standard input, or waited for after a batch */
     OUTCOME_WAIT_MS = 20000, /* of one question; asked again */
 };
-#define WAIT_MS_ALWAYS (UINT64_C(8) * 24 * 3600 * 1000) /* longer than any outcome is kept */
+/* longer than any outcome is kept */
+constexpr uint64_t WAIT_MS_ALWAYS = UINT64_C(8) * 24 * 3600 * 1000;
 
 /* Ids in the order they came in. */
 struct id_list {

@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define TOKEN_FOR_MS (UINT64_C(30) * 24 * 3600 * 1000)
+constexpr uint64_t TOKEN_FOR_MS = UINT64_C(30) * 24 * 3600 * 1000;
 #define HEADER_START "Authorization: Bearer "
 #define URL_FORMAT "https://127.0.0.1:%d"
 #define CA_OF_DEV "/user/ca.crt"

@@ -7,7 +7,7 @@
 
 #include "cli/packages/build.h"
 
-#define WEIGHT_LAYER_BYTES (UINT64_C(16) << 30)
+constexpr uint64_t WEIGHT_LAYER_BYTES = UINT64_C(16) << 30;
 /* Tests set this variable to a smaller size. --build-env refuses the prefix SKEP_. */
 #define WEIGHT_LAYER_VARIABLE "SKEPTEST_LAYER_BYTES"
 

@@ -36,8 +36,8 @@ struct rolling_step {
     enum step_result (*run)(void *data, struct rolling_item *item);
     uint64_t limit_ms;
 };
-#define STEP_TIMEOUT UINT64_C(0) /* limit_ms: the loop's timeout_ms */
-#define STEP_NO_LIMIT UINT64_MAX
+constexpr uint64_t STEP_TIMEOUT = 0; /* limit_ms: the loop's timeout_ms */
+constexpr uint64_t STEP_NO_LIMIT = UINT64_MAX;
 
 struct rolling {
     const struct rolling_step *steps; /* up to a NULL run */

@@ -6,7 +6,7 @@
 
 #include "common/formats/erofs.h"
 
-#define EROFS_MAGIC UINT32_C(0xe0f5e1e2)
+constexpr uint32_t EROFS_MAGIC = 0xe0f5e1e2;
 enum { BLOCK_BITS = 12 };
 enum {
     SUPER_AT = 1024,

@@ -22,7 +22,7 @@ enum {
     LAYER_REDIRECT_BYTES_MAX = 1024,
     LAYER_UUID_BYTES = 16,
 };
-#define LAYER_CONTENT_BYTES_MAX (UINT64_C(1) << 40)
+constexpr uint64_t LAYER_CONTENT_BYTES_MAX = UINT64_C(1) << 40;
 
 /* One name. A character device is a whiteout, which hides that name of lower layers. */
 struct layer_entry {

@@ -19,7 +19,7 @@
 #include <stdint.h>
 
 enum { CRON_TEXT_BYTES_MAX = 256, CRON_EVERY_MS_MIN = 1000 };
-#define CRON_EVERY_MS_MAX (UINT64_C(366) * 24 * 3600 * 1000)
+constexpr uint64_t CRON_EVERY_MS_MAX = UINT64_C(366) * 24 * 3600 * 1000;
 
 struct cron {
     uint64_t every_ms; /* 0: the fields below */

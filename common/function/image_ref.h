@@ -12,11 +12,11 @@
 
 /* Of the erofs file. The number of its chunks is bounded too (common/store/image_map.h), so only a
  * file in chunks of the largest size reaches this. */
-#define IMAGE_BYTES_MAX (UINT64_C(256) << 30)
+constexpr uint64_t IMAGE_BYTES_MAX = UINT64_C(256) << 30;
 /* The same in a stored log before version 21. A file of this size never has too many chunks. */
-#define IMAGE_SMALL_BYTES_MAX (UINT64_C(32) << 30)
+constexpr uint64_t IMAGE_SMALL_BYTES_MAX = UINT64_C(32) << 30;
 /* Of a file that has fixed-size chunks. */
-#define IMAGE_FIXED_BYTES_MAX (UINT64_C(4) << 30)
+constexpr uint64_t IMAGE_FIXED_BYTES_MAX = UINT64_C(4) << 30;
 
 enum {
     IMAGE_CHUNK_BYTES = 256 << 10,

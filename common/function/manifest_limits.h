@@ -45,14 +45,14 @@ enum {
 /* As placement.spread: over the nodes themselves, not over the values of a label. */
 #define MANIFEST_SPREAD_NODE "node"
 
-#define MANIFEST_MEMORY_BYTES_MIN (UINT64_C(4) << 20)
-#define MANIFEST_MEMORY_BYTES_MAX (UINT64_C(16) << 40)
-#define MANIFEST_MEMORY_BYTES_DEFAULT (UINT64_C(256) << 20)
-#define MANIFEST_TMP_BYTES_DEFAULT (UINT64_C(64) << 20)
+constexpr uint64_t MANIFEST_MEMORY_BYTES_MIN = UINT64_C(4) << 20;
+constexpr uint64_t MANIFEST_MEMORY_BYTES_MAX = UINT64_C(16) << 40;
+constexpr uint64_t MANIFEST_MEMORY_BYTES_DEFAULT = UINT64_C(256) << 20;
+constexpr uint64_t MANIFEST_TMP_BYTES_DEFAULT = UINT64_C(64) << 20;
 
 /* Rates are billionths a second. The least is one a day; a thousandth a second is this many. */
-#define MANIFEST_RATE_MILLI UINT64_C(1000000)
-#define MANIFEST_RATE_NANO_MIN UINT64_C(11574)
+constexpr uint64_t MANIFEST_RATE_MILLI = 1000000;
+constexpr uint64_t MANIFEST_RATE_NANO_MIN = 11574;
 #define MANIFEST_RATE_NANO_MAX (1000 * 1000 * 1000 * MANIFEST_RATE_MILLI)
 
 #endif

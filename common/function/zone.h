@@ -21,7 +21,7 @@ enum {
     ZONE_EXCEPTIONS_BYTES_MAX = ZONE_EXCEPTIONS_MAX * 33,
     ZONE_OFFSET_S_MAX = 26 * 3600,
 };
-#define ZONE_UNIX_S_MAX UINT64_C(253402300800) /* the end of the year 9999 */
+constexpr uint64_t ZONE_UNIX_S_MAX = 253402300800; /* the end of the year 9999 */
 
 /* A day of each year, and the second after its midnight. */
 struct zone_day {

@@ -393,9 +393,9 @@ static struct status schedules_show(const struct function_spec *spec, struct buf
 #define SECOND UINT64_C(1000)
 #define HOUR (3600 * SECOND)
 #define DAY (24 * HOUR)
-#define KIB (UINT64_C(1) << 10)
-#define MIB (UINT64_C(1) << 20)
-#define TIB (UINT64_C(1) << 40)
+constexpr uint64_t KIB = UINT64_C(1) << 10;
+constexpr uint64_t MIB = UINT64_C(1) << 20;
+constexpr uint64_t TIB = UINT64_C(1) << 40;
 
 #define PACKAGES(kind_)                                                                            \
     LIST("packages." #kind_, TEXTS, packages_##kind_, 0, PACKAGES_MAX), .flags = KEY_MAY_BE_FILE,  \

@@ -6,7 +6,7 @@
 
 #include <string.h>
 
-#define MEMORY_LIMIT_BYTES_DEFAULT (UINT64_C(4) << 30)
+constexpr uint64_t MEMORY_LIMIT_BYTES_DEFAULT = UINT64_C(4) << 30;
 enum { PROCESSES_DEFAULT = 1024, STARTUP_TIMEOUT_MS_DEFAULT = 10 * 60 * 1000 };
 
 static bool omits(const struct function_spec *spec, enum size_key key)

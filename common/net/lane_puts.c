@@ -13,8 +13,8 @@ enum {
     ADDRESS_BYTES = 272,
     SILENCE_MS = 20 * 1000,
 };
-#define IDLE_NS UINT64_C(2000000000)   /* until an unused lane is closed */
-#define PAUSE_NS UINT64_C(60000000000) /* after a dial without an answer */
+constexpr uint64_t IDLE_NS = 2000000000;   /* until an unused lane is closed */
+constexpr uint64_t PAUSE_NS = 60000000000; /* after a dial without an answer */
 
 struct item {
     struct letter letter; /* first, so that a letter is its item */

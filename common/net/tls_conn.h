@@ -57,7 +57,7 @@ enum { TLS_LATE_MAX = 16, TLS_LATE_BYTES = 64 << 20 };
 
 /* Our side changes its key after so much, 2^23 full records. A key of AES-GCM is good for 2^24.5 of
  * them (RFC 8446, 5.5). */
-#define TLS_KEY_BYTES_MAX (UINT64_C(1) << 37)
+constexpr uint64_t TLS_KEY_BYTES_MAX = UINT64_C(1) << 37;
 
 /* Bytes of the wire, borrowed until tls_conn_step has answered TLS_WANTS. */
 void tls_conn_feed(struct tls_conn *c, struct bytes wire);

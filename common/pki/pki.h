@@ -29,7 +29,7 @@ enum {
      * operator's choice. */
     PKI_WEEK_S = 7 * 24 * 3600,
 };
-#define PKI_VALID_S_MAX (INT64_C(100) * 366 * 86400)
+constexpr int64_t PKI_VALID_S_MAX = INT64_C(100) * 366 * 86400;
 
 /* Makes a CA for the cluster, valid for valid_s from now_s. INVALID (times out of range), NOMEM. */
 struct status pki_ca_create(const struct name *cluster, int64_t now_s, int64_t valid_s,

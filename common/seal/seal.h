@@ -23,7 +23,7 @@ enum {
     SEAL_HEAD_BYTES = 4 + SEAL_NONCE_BYTES,
     SEAL_EXTRA_BYTES = SEAL_HEAD_BYTES + SEAL_TAG_BYTES, /* how much longer a sealed text is */
 };
-#define SEAL_MESSAGES_MAX (UINT64_C(1) << 32) /* under one key */
+constexpr uint64_t SEAL_MESSAGES_MAX = UINT64_C(1) << 32; /* under one key */
 
 struct seal_key {
     uint8_t v[SEAL_KEY_BYTES];

@@ -24,9 +24,9 @@
 #define OBJECT_REQUEST_INFIX "/objects/"
 /* Object Lock and lifecycle rules count from an object's upload, so the age of reused objects has a
  * bound. target_reuse_ms may lower it. */
-#define OBJECT_REUSE_MS (UINT64_C(30) * 24 * 3600 * 1000)
+constexpr uint64_t OBJECT_REUSE_MS = UINT64_C(30) * 24 * 3600 * 1000;
 /* A run of that age counts as abandoned, whoever started it. */
-#define OBJECT_RUN_MS (UINT64_C(3) * 24 * 3600 * 1000)
+constexpr uint64_t OBJECT_RUN_MS = UINT64_C(3) * 24 * 3600 * 1000;
 
 /* Who starts a run or a sweep, and when. */
 struct object_actor {

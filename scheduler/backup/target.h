@@ -33,7 +33,7 @@ enum {
     TARGET_USED_S = 2 * 24 * 3600,
 };
 /* How long a backup is kept that may have payloads and does not tell their age. */
-#define TARGET_PAYLOADS_MS (UINT64_C(7) * 24 * 3600 * 1000)
+constexpr uint64_t TARGET_PAYLOADS_MS = UINT64_C(7) * 24 * 3600 * 1000;
 
 struct target_entry {
     char name[TARGET_NAME_BYTES];

@@ -124,7 +124,7 @@ enum {
 
 /* The core's own requests to agents have this bit, so that they never meet the numbers that the
  * edge gives to its own. */
-#define CORE_SNAPSHOT_REQUEST (UINT64_C(1) << 62)
+constexpr uint64_t CORE_SNAPSHOT_REQUEST = UINT64_C(1) << 62;
 
 struct core_stats {
     uint64_t calls, calls_ok, calls_failed, calls_timeout, calls_limit, calls_crashed,

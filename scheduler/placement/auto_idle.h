@@ -15,7 +15,7 @@
 #include "scheduler/placement/load_levels.h"
 #include "scheduler/placement/warm_plan.h"
 
-#define AUTO_IDLE_NEVER UINT64_MAX
+constexpr uint64_t AUTO_IDLE_NEVER = UINT64_MAX;
 enum {
     AUTO_IDLE_RESTORED_US_MIN = 1000000,
     AUTO_IDLE_UNKNOWN_US_MAX = 1200000000, /* of the last instance, until a gap is recorded */

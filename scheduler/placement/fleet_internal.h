@@ -29,7 +29,7 @@ enum {
     FLEET_FEW_NODES_MAX = 16, /* A tag with no more nodes needs no mark. */
 };
 
-#define FLEET_FLOOR_FULL UINT64_MAX
+constexpr uint64_t FLEET_FLOOR_FULL = UINT64_MAX;
 
 /* What a node can do, and a function needs. The bits lie above the marks of tags. */
 #define ABLE_EGRESS (UINT64_C(1) << TAG_MARKS_MAX)

@@ -2,7 +2,7 @@
 
 /* Of a share that takes an idle device from all other functions. It is above every policy's
  * cost. */
-#define COST_OPENS_DEVICE (UINT64_C(1) << 32)
+constexpr uint64_t COST_OPENS_DEVICE = UINT64_C(1) << 32;
 
 uint64_t fleet_rank_tier(const struct fleet_group *g, const struct fleet_node *n)
 {

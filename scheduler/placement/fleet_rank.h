@@ -40,7 +40,7 @@ static inline uint64_t load_of(uint64_t free_shares, bool image)
 }
 
 /* The least cost of a node with GPUs. */
-#define COST_WITH_GPUS (UINT64_C(1) << 33)
+constexpr uint64_t COST_WITH_GPUS = UINT64_C(1) << 33;
 
 static inline bool rank_beats(const struct rank *a, const struct rank *b)
 {

@@ -2,11 +2,11 @@
 
 #include <string.h>
 
-#define BIN_RATIO 1.0442737824274138 /* the 16th root of 2 */
+constexpr double BIN_RATIO = 1.0442737824274138; /* the 16th root of 2 */
 /* Added to both sides of a ratio, so that a second call beside the first is no doubling. */
-#define LOAD_OFFSET 0.25
+constexpr double LOAD_OFFSET = 0.25;
 /* A load is not expected to exceed both this multiple of itself and the highest load so far. */
-#define UNSEEN_GROWTH_MAX 1.5
+constexpr double UNSEEN_GROWTH_MAX = 1.5;
 
 enum {
     HOUR_S = 3600,

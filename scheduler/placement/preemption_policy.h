@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define PREEMPTION_NEVER INT64_MAX
+constexpr int64_t PREEMPTION_NEVER = INT64_MAX;
 /* How long a function without an instance waits before it exceeds its namespace's share, and how
  * often a namespace may do so. */
 enum { PREEMPTION_STARVATION_US = 60000000 };

@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 /* Of one instance or node. More counts as this much, so that sums cannot overflow. */
-#define RESOURCES_BYTES_MAX (INT64_C(1) << 44)
+constexpr int64_t RESOURCES_BYTES_MAX = INT64_C(1) << 44;
 
 struct resources {
     int64_t cpu_millis, memory_bytes, gpu_millis, instances;

@@ -12,7 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define SHARE_MAX (INT64_C(1) << 42) /* of one function */
+constexpr int64_t SHARE_MAX = INT64_C(1) << 42; /* of one function */
 enum { SHARE_BUCKETS = 8 * 41 + 2 };
 
 /* One function's share, in the order in which it is allocated. */

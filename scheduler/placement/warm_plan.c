@@ -3,12 +3,12 @@
 #include <stddef.h>
 #include <string.h>
 
-#define CPU_SECOND_COST 9.0
-#define MEMORY_BYTES_MIN 1048576.0
+constexpr double CPU_SECOND_COST = 9.0;
+constexpr double MEMORY_BYTES_MIN = 1048576.0;
 /* The prior, which weighs as much as one gap: a gap that has lasted for t ends before 4t with even
  * odds. That is a chance of 1 - 2^(-1/8) for each bin. */
-#define PRIOR_CHANCE 0.082996
-#define PRIOR_CHANCE_FIRST_BIN 0.3
+constexpr double PRIOR_CHANCE = 0.082996;
+constexpr double PRIOR_CHANCE_FIRST_BIN = 0.3;
 
 struct costs {
     double hold;   /* of each second */

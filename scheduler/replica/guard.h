@@ -54,7 +54,7 @@ enum guard_cure {
 #define GUARD_CURES 19
 
 /* Of an append that MERGE makes of several; one of libraft's may be larger. */
-#define GUARD_MERGE_BYTES_MAX (UINT64_C(2) << 20)
+constexpr uint64_t GUARD_MERGE_BYTES_MAX = UINT64_C(2) << 20;
 enum { GUARD_MERGE_ENTRIES_MAX = 16384 };
 
 /* "hold" ...; NULL when there is no such cure. */

@@ -21,12 +21,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define PRESSURE_UNWRITTEN_BYTES_MAX (UINT64_C(64) << 20)
-#define PRESSURE_LOG_BYTES_SNAPSHOT (UINT64_C(128) << 20)
-#define PRESSURE_LOG_BYTES_MAX (UINT64_C(512) << 20)
-#define PRESSURE_TRAILING_BYTES (UINT64_C(64) << 20) /* kept in the log behind a snapshot */
+constexpr uint64_t PRESSURE_UNWRITTEN_BYTES_MAX = UINT64_C(64) << 20;
+constexpr uint64_t PRESSURE_LOG_BYTES_SNAPSHOT = UINT64_C(128) << 20;
+constexpr uint64_t PRESSURE_LOG_BYTES_MAX = UINT64_C(512) << 20;
+/* kept in the log behind a snapshot */
+constexpr uint64_t PRESSURE_TRAILING_BYTES = UINT64_C(64) << 20;
 /* It holds the reserves of three leaders, and fits into the segments that are allocated ahead. */
-#define PRESSURE_SCARCE_BYTES_MAX (UINT64_C(48) << 20)
+constexpr uint64_t PRESSURE_SCARCE_BYTES_MAX = UINT64_C(48) << 20;
 enum { PRESSURE_WHY_BYTES_MAX = 320 };
 
 struct pressure {

@@ -9,7 +9,7 @@
 #include "proto/routed.h"
 #include "scheduler/router/router.h"
 
-#define MS_US UINT64_C(1000)
+constexpr uint64_t MS_US = 1000;
 
 enum { ROUTER_SILENT_US = 500000 /* without news, after which there is no leader */ };
 

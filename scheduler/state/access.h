@@ -85,7 +85,7 @@ enum {
     ACCESS_EMERGENCY_MS = 3600 * 1000,
     ACCESS_QUIET_MS = 7 * 24 * 3600 * 1000, /* without a use that enforce would refuse */
 };
-#define ACCESS_FOR_MS_MAX (UINT64_C(3650) * 24 * 3600 * 1000)
+constexpr uint64_t ACCESS_FOR_MS_MAX = UINT64_C(3650) * 24 * 3600 * 1000;
 
 /* In command_user_put.change. */
 enum user_change {

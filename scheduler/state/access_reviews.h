@@ -8,7 +8,7 @@
 #include "scheduler/state/access.h"
 #include "scheduler/state/settings.h"
 
-#define REVIEW_EVERY_MS (UINT64_C(90) * 24 * 3600 * 1000)
+constexpr uint64_t REVIEW_EVERY_MS = UINT64_C(90) * 24 * 3600 * 1000;
 enum { REVIEW_EVERY_MS_MIN = 1000 };
 
 /* A binding or a token, as a review sees it. */

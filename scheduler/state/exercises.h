@@ -60,9 +60,9 @@ enum {
     EXERCISE_FAILING_MAX = 64, /* further failures of one record are dropped */
     EXERCISE_SHARE_MILLI_MAX = 1000,
 };
-#define EXERCISE_EVERY_MS_MAX (UINT64_C(3650) * 24 * 3600 * 1000)
+constexpr uint64_t EXERCISE_EVERY_MS_MAX = UINT64_C(3650) * 24 * 3600 * 1000;
 /* The longest time between two runs of skep-exercise@.timer. */
-#define EXERCISE_TIMER_MS (UINT64_C(35) * 24 * 3600 * 1000)
+constexpr uint64_t EXERCISE_TIMER_MS = UINT64_C(35) * 24 * 3600 * 1000;
 
 /* Times are the cluster's. Fields of the record that need a word:
  *     until_ms         the end of the lease

@@ -9,8 +9,8 @@
 /* Without the settings namespace.NAME.images and namespaces.images, the quota is `default_bytes` of
  * the functions below (scheduler/core/cluster/image_space.h). If that is 0, it is the first of
  * these, or the second before cluster version 10. */
-#define IMAGE_QUOTA_BYTES_DEFAULT (UINT64_C(64) << 30)
-#define IMAGE_QUOTA_SMALL_BYTES_DEFAULT (UINT64_C(32) << 30)
+constexpr uint64_t IMAGE_QUOTA_BYTES_DEFAULT = UINT64_C(64) << 30;
+constexpr uint64_t IMAGE_QUOTA_SMALL_BYTES_DEFAULT = UINT64_C(32) << 30;
 
 enum {
     OWNED_IMAGES_MAX = 2000,               /* versions in all namespaces, by share_fits */

@@ -13,8 +13,8 @@
 #include "scheduler/state/catalog.h"
 
 /* Values of catalog_image.needed_ms, beside the Unix time of the last use. */
-#define IMAGE_NEEDED_NEVER UINT64_C(0)
-#define IMAGE_NEEDED_NOW UINT64_MAX
+constexpr uint64_t IMAGE_NEEDED_NEVER = 0;
+constexpr uint64_t IMAGE_NEEDED_NOW = UINT64_MAX;
 
 struct revision_filter {
     bool (*has)(const void *data, const struct catalog_function *f,

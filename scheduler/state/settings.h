@@ -29,8 +29,8 @@ enum { NAMESPACE_WEIGHT_MAX = 1000 };
 
 /* How long records of the audit log are kept, and how often its head is signed. */
 #define AUDIT_KEEP_SETTING "audit.keep"
-#define AUDIT_KEEP_MS (UINT64_C(9600) * 3600 * 1000)
-#define AUDIT_KEEP_MS_MIN (UINT64_C(720) * 3600 * 1000)
+constexpr uint64_t AUDIT_KEEP_MS = UINT64_C(9600) * 3600 * 1000;
+constexpr uint64_t AUDIT_KEEP_MS_MIN = UINT64_C(720) * 3600 * 1000;
 #define AUDIT_SIGN_SETTING "audit.sign_every"
 enum {
     AUDIT_SIGN_MS = 3600 * 1000,

@@ -13,7 +13,7 @@
 
 #include "scheduler/state/inventories.h"
 
-#define VULN_DAY_MS (UINT64_C(24) * 3600 * 1000)
+constexpr uint64_t VULN_DAY_MS = UINT64_C(24) * 3600 * 1000;
 /* A finding that returns this soon after it was closed keeps its clock. */
 #define VULN_REOPEN_MS (30 * VULN_DAY_MS)
 #define VULN_EXCEPTION_MS_MAX (365 * VULN_DAY_MS)

@@ -7,7 +7,7 @@
 #include "simulations/raft/raft_chaos_checks.h"
 #include "simulations/raft/sim_io.h"
 
-#define MS ((uint64_t)1000)
+constexpr uint64_t MS = (uint64_t)1000;
 struct packet {
     uint64_t at_us;
     uint64_t sequence;

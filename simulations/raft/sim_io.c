@@ -7,8 +7,8 @@
 
 #include <string.h>
 
-#define NEVER UINT64_MAX
-#define START_US ((uint64_t)3600 * 1000000)
+constexpr uint64_t NEVER = UINT64_MAX;
+constexpr uint64_t START_US = (uint64_t)3600 * 1000000;
 enum { SNAPSHOT_COST = 20, SETTLE_ROUNDS_MAX = 100000 };
 
 enum op_kind { OP_APPEND, OP_TRUNCATE, OP_PUT, OP_GET, OP_WORK };

@@ -4,9 +4,9 @@
 #include <string.h>
 
 /* A spawn in the last tenth of a run might not finish, and would count against want=. */
-#define SPAWNS_END 0.9
-#define BURST_S 0.1
-#define TRACED_LENGTH_MS_MIN 0.5
+constexpr double SPAWNS_END = 0.9;
+constexpr double BURST_S = 0.1;
+constexpr double TRACED_LENGTH_MS_MIN = 0.5;
 
 uint64_t arrivals_random(uint64_t *state)
 {

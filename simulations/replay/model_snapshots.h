@@ -14,7 +14,7 @@
 #include "simulations/replay/workload.h"
 
 /* The part of the function's memory= that a restored instance has for itself. */
-#define MODEL_RESTORED_SHARE 0.1
+constexpr double MODEL_RESTORED_SHARE = 0.1;
 
 struct model_snapshots;
 

@@ -13,8 +13,8 @@ enum { NAMED_MAX = 9, HASH_PREFIX_BYTES = 12, STAMP_BYTES = 48 };
 #define TIME_S_MAX 1e10
 #define LENGTH_S_MAX (WORKLOAD_LENGTH_MS_MAX / 1000.0)
 /* The LLM trace has no durations, so the time per token is assumed. */
-#define TOKEN_READ_S 0.0002
-#define TOKEN_WRITTEN_S 0.03
+constexpr double TOKEN_READ_S = 0.0002;
+constexpr double TOKEN_WRITTEN_S = 0.03;
 #define TOKENS_MAX 1e6
 
 struct format;

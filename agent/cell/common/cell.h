@@ -128,7 +128,7 @@ enum {
 /* Begins the message of CELL_END_SETUP if a directory is missing or on another mount. */
 #define CELL_DIRECTORY_LOST "the node's directory for "
 #define CELL_LEASE_FILE "lease"
-#define CELL_FILE_BYTES_MAX (UINT64_C(1) << 46)
+constexpr uint64_t CELL_FILE_BYTES_MAX = UINT64_C(1) << 46;
 
 /* The mount that a directory is on. */
 struct cell_directory {

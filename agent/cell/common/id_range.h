@@ -13,9 +13,9 @@
 #define ID_RANGES_FULL "all ranges of the node's cells.id_ranges are in use"
 /* The range that volumes store for an instance's further users. No process runs with these IDs:
  * systemd reserves them for the files of containers. */
-#define ID_RANGE_STORED UINT32_C(0x7ffe0000)
+constexpr uint32_t ID_RANGE_STORED = 0x7ffe0000;
 /* The users of namespaces (agent/cell/namespace_user.h) follow that range. */
-#define ID_NAMESPACES_FIRST UINT32_C(0x7fff0000)
+constexpr uint32_t ID_NAMESPACES_FIRST = 0x7fff0000;
 enum { ID_NAMESPACES_COUNT = 65535, ID_NOBODY = 65534 };
 
 /* Whether `count` ranges from `first` on are valid IDs, without root and the two ranges above. */

@@ -15,7 +15,7 @@
 #include <string.h>
 
 #define API_ROOT "/api/v1/"
-#define EXACT_MAX ((UINT64_C(1) << 53) - 1)
+constexpr uint64_t EXACT_MAX = (UINT64_C(1) << 53) - 1;
 
 enum { DAY_MS = 24 * 3600 * 1000, WAIT_MS_MAX = 60 * 1000, SEGMENTS_MAX = 5 };
 

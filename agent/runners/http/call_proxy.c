@@ -22,7 +22,7 @@
 #include <utlist.h>
 
 /* The upper bits of this process's ASK ids. A runner counts from 1. */
-#define OWN_IDS (UINT64_C(0xa5c3) << 48)
+constexpr uint64_t OWN_IDS = UINT64_C(0xa5c3) << 48;
 
 enum {
     EXIT_START = 2,

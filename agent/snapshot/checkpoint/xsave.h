@@ -12,7 +12,7 @@
 /* Registers that a program must ask for (arch_prctl(2), ARCH_REQ_XCOMP_PERM): the tiles of AMX. A
  * thread has no room for them until it uses them, and the kernel then takes nothing back that holds
  * more than that thread has room for, but for the oldest registers. */
-#define XSAVE_ASKED (UINT64_C(1) << 18)
+constexpr uint64_t XSAVE_ASKED = UINT64_C(1) << 18;
 
 /* Where a component of an area lies, from CPUID leaf 0xD. */
 struct xsave_part {

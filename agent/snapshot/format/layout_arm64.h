@@ -5,7 +5,7 @@
 #include <stdint.h>
 
 /* The kernel's address space may end lower (address_space.h). */
-#define SNAPSHOT_USER_END (UINT64_C(1) << 48)
+constexpr uint64_t SNAPSHOT_USER_END = UINT64_C(1) << 48;
 
 /* A process's keys of pointer authentication, as ptrace(2) has them. */
 struct snapshot_pointer_keys {

@@ -6,7 +6,7 @@
 #include <stdint.h>
 
 /* The last page of user space is never mapped (mm/mmap.c, TASK_SIZE). */
-#define SNAPSHOT_USER_END UINT64_C(0x7ffffffff000)
+constexpr uint64_t SNAPSHOT_USER_END = 0x7ffffffff000;
 
 enum {
     SNAPSHOT_PAGE_BYTES_MAX = 4096,

@@ -7,9 +7,9 @@
 enum { ENTRIES = 4096 };
 
 /* Documentation/admin-guide/mm/pagemap.rst */
-#define ENTRY_PRESENT (UINT64_C(1) << 63)
-#define ENTRY_SWAPPED (UINT64_C(1) << 62)
-#define ENTRY_OF_FILE (UINT64_C(1) << 61)
+constexpr uint64_t ENTRY_PRESENT = UINT64_C(1) << 63;
+constexpr uint64_t ENTRY_SWAPPED = UINT64_C(1) << 62;
+constexpr uint64_t ENTRY_OF_FILE = UINT64_C(1) << 61;
 
 /* A page of a private map that is not the file's any more is a copy. */
 static bool is_written(uint64_t entry)

@@ -9,7 +9,7 @@
 #include "common/buffer.h"
 
 /* The limit of pages copied ahead: a standby instance holds them, too. */
-#define SNAPSHOT_TOUCHED_BYTES_MAX (UINT64_C(32) << 20)
+constexpr uint64_t SNAPSHOT_TOUCHED_BYTES_MAX = UINT64_C(32) << 20;
 
 /* pagemap: /proc/PID/pagemap of process 1 of an instance made from this checked state. Appends rows
  * of struct snapshot_range to out: those of SNAPSHOT_TOUCHED_BYTES_MAX and SNAPSHOT_RANGES_MAX that

@@ -22,7 +22,7 @@ enum {
     INDEX_BYTES_MAX = 64 << 20,
     RANGES_FILE_BYTES_MAX = 1 << 20,
 };
-#define PACK_BYTES_MAX (UINT64_C(1) << 40)
+constexpr uint64_t PACK_BYTES_MAX = UINT64_C(1) << 40;
 
 /* Random; the name of a snapshot's files. */
 struct file_id {

@@ -41,7 +41,7 @@
 
 #include <stdatomic.h>
 
-#define SNAPSHOT_STORE_MEMORY_BYTES_MAX (UINT64_C(32) << 30)
+constexpr uint64_t SNAPSHOT_STORE_MEMORY_BYTES_MAX = UINT64_C(32) << 30;
 enum {
     SNAPSHOT_STORE_STATE_BYTES_MAX = 16 << 20,
     SNAPSHOT_STORE_RECORDS_MAX = 1024, /* records of quarantined ones included */

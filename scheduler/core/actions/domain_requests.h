@@ -5,7 +5,7 @@
 
 #include "scheduler/core/base/parts.h"
 
-#define CERTIFICATE_WARN_MS (UINT64_C(14) * 24 * 3600 * 1000)
+constexpr uint64_t CERTIFICATE_WARN_MS = UINT64_C(14) * 24 * 3600 * 1000;
 
 /* Raises certificate_expires for domains, and for the certificate files of each skep-web. */
 void certificate_alerts(struct core *c, struct core_time now);

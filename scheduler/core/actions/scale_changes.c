@@ -17,7 +17,7 @@ enum {
     ENDS_AT_ONCE_MAX = 64,
     SCAN_PAUSE_MS = 1000, /* between scans of all functions */
 };
-#define FOR_MS_MAX (UINT64_C(365) * 24 * 3600 * 1000)
+constexpr uint64_t FOR_MS_MAX = UINT64_C(365) * 24 * 3600 * 1000;
 
 /* ---- The action ---- */
 

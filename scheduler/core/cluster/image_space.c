@@ -16,7 +16,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define GIB (UINT64_C(1) << 30)
+constexpr uint64_t GIB = UINT64_C(1) << 30;
 
 static uint64_t less(uint64_t from, uint64_t bytes)
 {

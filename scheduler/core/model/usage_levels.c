@@ -14,7 +14,8 @@ enum {
     RATE_US_MIN = 100000, /* between two readings of a CPU time, for a meaningful rate */
     HEARTBEAT_US = 1000000,
 };
-#define READING_US_MAX (UINT64_C(1) << 40) /* of CPU time between two readings: 12 days */
+/* of CPU time between two readings: 12 days */
+constexpr uint64_t READING_US_MAX = UINT64_C(1) << 40;
 
 /* The levels that the ledger has. It gets the CPU time from the readings instead. */
 static const enum ledger_value ledger_levels[SERIES_VALUES] = {

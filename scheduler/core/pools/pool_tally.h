@@ -10,7 +10,7 @@
 
 struct core;
 
-#define POOL_NO_FIGURE UINT64_MAX
+constexpr uint64_t POOL_NO_FIGURE = UINT64_MAX;
 
 /* wanted and max are POOL_NO_FIGURE for an external pool. The totals begin with each leader. */
 struct pool_tally {

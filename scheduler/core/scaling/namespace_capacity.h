@@ -11,7 +11,7 @@
 
 struct core;
 
-#define CAPACITY_NO_QUOTA UINT64_MAX
+constexpr uint64_t CAPACITY_NO_QUOTA = UINT64_MAX;
 
 struct namespace_capacity {
     const char *name; /* borrowed until the core's next event */

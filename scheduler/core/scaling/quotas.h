@@ -6,7 +6,7 @@
 #include "scheduler/core/scaling/fair_share.h"
 #include "scheduler/core/scaling/headroom.h"
 
-#define QUOTA_NONE INT64_MAX
+constexpr int64_t QUOTA_NONE = INT64_MAX;
 
 enum quota_resource { QUOTA_CPU, QUOTA_MEMORY, QUOTA_GPUS, QUOTA_RESOURCES };
 

@@ -2,8 +2,8 @@
 
 /* Many results would make the smallest difference significant. So the canary's rate must exceed
  * the old revision's by this factor, and then by this margin. */
-#define RATIO_MIN 1.2
-#define MARGIN_MIN 0.005
+constexpr double RATIO_MIN = 1.2;
+constexpr double MARGIN_MIN = 0.005;
 
 /* ---- Strata ---- */
 

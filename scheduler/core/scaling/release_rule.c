@@ -7,9 +7,9 @@
 /* Bounds of the score. The rule looks after every result, so the first is high. The second serves
  * one look, when the time for doubt is up. Together they roll back fewer than 1 in 100 revisions
  * that are as good as the old one. */
-#define SCORE_WORSE 15.0
-#define SCORE_FINAL 9.0
-#define SCORE_DOUBT 2.0
+constexpr double SCORE_WORSE = 15.0;
+constexpr double SCORE_FINAL = 9.0;
+constexpr double SCORE_DOUBT = 2.0;
 
 enum {
     EVENTS_MIN = 3,       /* independent bad results; fewer may be one bad input and its retry */

@@ -16,7 +16,7 @@
 #include <string.h>
 
 enum { FLUSHES_MAX = 8, HAVE_US = 2000000, RETRY_US = 2000000, SIGN_RETRY_US = 60 * 1000000 };
-#define TRIM_US (UINT64_C(3600) * 1000000)
+constexpr uint64_t TRIM_US = UINT64_C(3600) * 1000000;
 
 /* A restored setting was not checked here, so the least counts in any case. */
 static uint64_t setting_ms(const struct server *s, const char *key, uint64_t otherwise_ms,

@@ -14,7 +14,7 @@ enum {
     /* After a pass without progress, the pause is so many times the duration of its scan. */
     PAUSE_FACTOR = 10,
 };
-#define SECOND_US UINT64_C(1000000)
+constexpr uint64_t SECOND_US = 1000000;
 #define ASK_US (20 * SECOND_US)
 #define LOST_SCAN_US (5 * SECOND_US)
 #define FULL_SCAN_US (3600 * SECOND_US)

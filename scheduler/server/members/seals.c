@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 /* Rotated long before SEAL_MESSAGES_MAX. */
-#define ROTATE_AT (UINT64_C(1) << 31)
+constexpr uint64_t ROTATE_AT = UINT64_C(1) << 31;
 
 enum { PUT_RETRY_MS = 10 * 1000 };
 

@@ -45,7 +45,7 @@ enum {
 #define JOB_MARKER_NAME ".marker"
 /* The tenant in the content of invocations that schedules spawn; see jobs_tenant_name. */
 #define JOB_SCHEDULES_TENANT "schedules"
-#define JOBS_BYTES_MAX (UINT64_C(8) << 30) /* of all frames */
+constexpr uint64_t JOBS_BYTES_MAX = UINT64_C(8) << 30; /* of all frames */
 
 struct job_frame {
     struct job_frame *next; /* while it waits to be freed */

@@ -16,7 +16,7 @@
 #include <string.h>
 
 enum { DAY_MS = 24 * 3600 * 1000, WAIT_MS_MAX = 60 * 1000, TEXT_BYTES_MAX = 200 };
-#define EXACT_MAX ((UINT64_C(1) << 53) - 1) /* in the numbers of JavaScript */
+constexpr uint64_t EXACT_MAX = (UINT64_C(1) << 53) - 1; /* in the numbers of JavaScript */
 
 const struct param_row param_rows[PARAMS_COUNT] = {
     [PARAM_LIMIT] = {"limit", PARAM_IS_NUMBER, 1, PARAM_LIMIT_MAX,

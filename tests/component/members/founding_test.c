@@ -19,8 +19,8 @@
 
 #include <cmocka.h>
 
-#define WAIT_NS (UINT64_C(20) * 1000 * 1000 * 1000)
-#define ROOM (UINT64_C(1) << 40)
+constexpr uint64_t WAIT_NS = UINT64_C(20) * 1000 * 1000 * 1000;
+constexpr uint64_t ROOM = UINT64_C(1) << 40;
 
 static struct server_fixture fixture;
 static struct test_certificate user;

@@ -14,7 +14,7 @@
 
 #include <cmocka.h>
 
-#define WAIT_NS (UINT64_C(20) * 1000 * 1000 * 1000)
+constexpr uint64_t WAIT_NS = UINT64_C(20) * 1000 * 1000 * 1000;
 
 void server_fixture_file(const struct server_fixture *f, const char *name, const char *text)
 {

@@ -21,7 +21,7 @@
 
 #include <cmocka.h>
 
-#define MS ((uint64_t)1000)
+constexpr uint64_t MS = (uint64_t)1000;
 enum { SENT_MAX = 4096, ELECTION_MS = 200, HEARTBEAT_MS = 20, LOG_SIZE = 16 };
 
 /* What the server sent that matters here. */

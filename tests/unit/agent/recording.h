@@ -12,7 +12,7 @@
 #include "agent/core/agent_core.h"
 
 enum { RECORDING_BYTES = 256 << 10, RECORDING_CPU = 1000, SECOND_US = 1000000 };
-#define RECORDING_MEMORY UINT64_C(1000)
+constexpr uint64_t RECORDING_MEMORY = 1000;
 enum { RECORDING_KEY = 77 /* of every instance */ };
 enum { RECORDING_HELD_BYTES = 48 << 20 };
 

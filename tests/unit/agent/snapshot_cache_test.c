@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#define MIB (UINT64_C(1) << 20)
+constexpr uint64_t MIB = UINT64_C(1) << 20;
 
 struct snapshot {
     struct cached_snapshot cached;

@@ -11,7 +11,7 @@
 #include "common/runner/workstation.h"
 #include "proto/holds.h"
 
-#define MIB (UINT64_C(1) << 20)
+constexpr uint64_t MIB = UINT64_C(1) << 20;
 
 static struct cell_spec filled(uint64_t memory_bytes, uint64_t tmp_bytes)
 {

@@ -32,7 +32,7 @@
 #define ROWS(list, type, ...)                                                                      \
     .list = (struct type[]){__VA_ARGS__},                                                          \
     .list##_count = sizeof((struct type[]){__VA_ARGS__}) / sizeof(struct type)
-#define NOW_MS UINT64_C(1900000000000)
+constexpr uint64_t NOW_MS = 1900000000000;
 #define OLD_FAMILY "4aaaaaaaaaaaaaaa"
 #define NEW_FAMILY "4bbbbbbbbbbbbbbb"
 #define SERIAL(family) family "0123456789abcdef"

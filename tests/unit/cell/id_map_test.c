@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 enum { FIRST = 0x78000000 };
-#define NONE UINT32_MAX
+constexpr uint32_t NONE = UINT32_MAX;
 
 static uint32_t host_of(struct id_map map, uint32_t stored)
 {

@@ -15,7 +15,7 @@
 #include <string.h>
 
 enum { PAGE = 4096 };
-#define MEMORY_AT UINT64_C(0x700000000000)
+constexpr uint64_t MEMORY_AT = 0x700000000000;
 
 /* Process 1 and a child. */
 static struct {

@@ -11,7 +11,7 @@
 
 #include <stdlib.h>
 
-#define MIB (UINT64_C(1) << 20)
+constexpr uint64_t MIB = UINT64_C(1) << 20;
 
 static void a_name_gives_the_kind_and_the_step(void **)
 {

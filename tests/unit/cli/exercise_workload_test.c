@@ -21,7 +21,7 @@
 #define LOST(on)                                                                                   \
     "exercise: a\nload: {calls: 5/s}\ncriteria: {rto: 10s}\n"                                      \
     "steps: [{fault: node.lost, on: " on ", for: 5s}]\n"
-#define SECOND_US UINT64_C(1000000)
+constexpr uint64_t SECOND_US = 1000000;
 
 static struct exercise e;
 static struct trial t;

@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define MS UINT64_C(1000)
+constexpr uint64_t MS = 1000;
 
 enum { FAULT_MS = 1000, HEALTHY_MS = 3000, END_MS = 4000, EVERY_MS = 10 };
 

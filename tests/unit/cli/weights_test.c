@@ -6,7 +6,7 @@
 
 #include <stdcountof.h>
 
-#define GIB (UINT64_C(1) << 30)
+constexpr uint64_t GIB = UINT64_C(1) << 30;
 #define COMMIT "  commit 0123456789012345678901234567890123456789\n"
 #define SHA256 "abcdef0123456789abcdef0123456789abcdef0123456789abcdef0123456789"
 #define OLD_SECTION "a/b *.bin\n" COMMIT "  file x y\n  file z\n"

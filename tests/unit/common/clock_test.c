@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 /* 2026-01-01T00:00:00Z */
-#define UNIX_MS UINT64_C(1767225600000)
+constexpr uint64_t UNIX_MS = 1767225600000;
 
 static void virtual_clock_stands_until_advanced(void **)
 {

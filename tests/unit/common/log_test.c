@@ -17,7 +17,7 @@
 #include <cmocka.h>
 
 /* 2026-01-01T00:00:00.000042Z */
-#define AT_US UINT64_C(1767225600000042)
+constexpr uint64_t AT_US = 1767225600000042;
 
 static char line[LOG_LINE_BYTES_MAX];
 

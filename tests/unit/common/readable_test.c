@@ -12,7 +12,7 @@
 #include <time.h>
 
 /* 2026-12-24T21:07:55Z */
-#define NOW_MS UINT64_C(1798146475000)
+constexpr uint64_t NOW_MS = 1798146475000;
 
 static void bytes_are_short(void **)
 {

@@ -7,7 +7,7 @@
 #include <sys/mman.h>
 
 enum { ALLOCATIONS_MAX = 1024 };
-#define DEVICE_BYTES (UINT64_C(24) << 30)
+constexpr uint64_t DEVICE_BYTES = UINT64_C(24) << 30;
 /* Parked bytes are XORed with this, so that zeros take room in a snapshot like any other data. */
 enum { PARKED_MASK = 0xa5 };
 

@@ -14,8 +14,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#define MIB (UINT64_C(1) << 20)
-#define GIB (UINT64_C(1) << 30)
+constexpr uint64_t MIB = UINT64_C(1) << 20;
+constexpr uint64_t GIB = UINT64_C(1) << 30;
 
 /* Only the numbers of the result are valid. */
 static struct function_spec deployed(const char *keys)

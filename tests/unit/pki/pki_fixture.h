@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 /* 2026-01-01T00:00:00Z: no test reads the clock. */
-#define NOW_S INT64_C(1767225600)
+constexpr int64_t NOW_S = 1767225600;
 enum { HOUR_S = 3600, DAY_S = 86400 };
 
 struct pair {

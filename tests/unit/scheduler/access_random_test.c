@@ -21,7 +21,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define FOREVER UINT64_MAX
+constexpr uint64_t FOREVER = UINT64_MAX;
 
 enum { SEQUENCES = 40, STEPS = 500, ITEMS_MAX = 4 * STEPS, MINUTE_MS = 60 * 1000, TEXT_BYTES = 96 };
 

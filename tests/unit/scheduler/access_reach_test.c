@@ -11,7 +11,7 @@
 #include <stdcountof.h>
 #include <stdlib.h>
 
-#define FOREVER UINT64_MAX
+constexpr uint64_t FOREVER = UINT64_MAX;
 #define HOLDS(condition) holds(condition, #condition)
 
 enum { SEQUENCES = 20, STEPS = 200, FIRST_PEER = 30, SECOND_MS = 1000 };

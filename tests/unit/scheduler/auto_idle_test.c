@@ -11,7 +11,7 @@
 #include "scheduler/placement/auto_idle.h"
 
 #define S UINT64_C(1000000)
-#define MIB (UINT64_C(1) << 20)
+constexpr uint64_t MIB = UINT64_C(1) << 20;
 
 static const struct warm_tier instance = {
     .start_us = S / 2, .memory_bytes = 256 * MIB, .prewarms = true};

@@ -13,7 +13,7 @@
 
 #include <stdcountof.h>
 
-#define GIB (UINT64_C(1) << 30)
+constexpr uint64_t GIB = UINT64_C(1) << 30;
 
 static struct world *w;
 

@@ -13,7 +13,7 @@
 #include "scheduler/core/scaling/instance_sizes.h"
 #include "tests/unit/scheduler/world.h"
 
-#define MIB (UINT64_C(1) << 20)
+constexpr uint64_t MIB = UINT64_C(1) << 20;
 
 enum { AGENT = 101 };
 

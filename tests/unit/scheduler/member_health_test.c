@@ -13,7 +13,7 @@
 #include <string.h>
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, world_teardown)
-#define MIB (UINT64_C(1) << 20)
+constexpr uint64_t MIB = UINT64_C(1) << 20;
 
 enum { INDEX = 100, NOW_US = 10000000 };
 

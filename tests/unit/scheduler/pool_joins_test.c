@@ -11,7 +11,7 @@
 
 #define DAY_MS (UINT64_C(24) * 3600 * 1000)
 /* The first machine's family, when the leader has drawn FAMILY_A. */
-#define FIRST UINT64_C(0x4200112233445566)
+constexpr uint64_t FIRST = 0x4200112233445566;
 
 static const struct command latest = {.type = COMMAND_CLUSTER_VERSION,
                                       .command_cluster_version.version = VERSION_LATEST};

@@ -12,7 +12,7 @@
 #include <string.h>
 
 #define S UINT64_C(1000000)
-#define SNAPSHOT_BYTES (UINT64_C(100) << 20)
+constexpr uint64_t SNAPSHOT_BYTES = UINT64_C(100) << 20;
 
 /* ---- The plan ---- */
 

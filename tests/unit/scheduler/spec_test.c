@@ -15,7 +15,7 @@
 #include <string.h>
 
 enum { DAY_MS = 24 * 3600 * 1000, ENV_MAX = 64, STORED_ENV_MAX = 100 };
-#define TIB (UINT64_C(1) << 40)
+constexpr uint64_t TIB = UINT64_C(1) << 40;
 
 static uint8_t chunk_digests[(SPEC_CHUNKS_MAX + 1) * DIGEST_BYTES];
 static char long_text[MANIFEST_STORED_BYTES_MAX + 2];

@@ -6,7 +6,7 @@
 #include "tests/unit/config/folder.h"
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, file_setup, file_teardown)
-#define MORE_THAN_ANY_DISK_BYTES (UINT64_C(1) << 60)
+constexpr uint64_t MORE_THAN_ANY_DISK_BYTES = UINT64_C(1) << 60;
 
 static struct fixture {
     struct world *world;

@@ -7,7 +7,7 @@
 #include <stdcountof.h>
 
 enum { AGENT = 101, MIB = 1 << 20, BIG_BYTES = 256 * MIB };
-#define DECEMBER_2023_MS UINT64_C(1701388800000)
+constexpr uint64_t DECEMBER_2023_MS = 1701388800000;
 
 /* The node n2, with 4 GiB and two GPUs, and the instances that it runs. */
 static struct {

@@ -15,7 +15,7 @@
 #include <string.h>
 
 enum { JANUARY_2027 = 57 * 12 };
-#define JANUARY_2027_MS UINT64_C(1798761600000)
+constexpr uint64_t JANUARY_2027_MS = 1798761600000;
 
 static void calls_add(struct usage_ledger **l, uint32_t month, const char *function,
                       uint64_t created_ms, uint64_t calls)

@@ -5,7 +5,7 @@
 
 #include <inttypes.h>
 
-#define MIB (UINT64_C(1) << 20)
+constexpr uint64_t MIB = UINT64_C(1) << 20;
 
 static void report(struct world *w, struct directory_report d)
 {

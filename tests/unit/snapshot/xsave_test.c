@@ -13,7 +13,7 @@
 enum { FEATURES_AT = 464, IN_USE_AT = 512, AREA_BYTES = 11008 };
 
 /* x87, SSE, AVX, AVX-512 (three), PKRU, the tiles' shapes and the tiles. */
-#define ALL UINT64_C(0x602e7)
+constexpr uint64_t ALL = 0x602e7;
 static const struct xsave_part parts[64] = {
     [2] = {576, 256}, [5] = {1088, 64},  [6] = {1152, 512},   [7] = {1664, 1024},
     [9] = {2688, 8},  [17] = {2752, 64}, [18] = {2816, 8192},
